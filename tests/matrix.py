@@ -130,7 +130,9 @@ def _doctor(found: StatusReply, cib: Cib) -> str:
     ]
     tried = {node.name: FencingAttempts(succeeded_at=NOW - 3600, device="power") for node in found.nodes}
     machine, settings = MachineFacts(problems=tuple(silent)), clusters.sized(len(found.nodes))
-    facts = clusters.facts(settings, cib, now=NOW, fencing_attempts=tried, machine=machine, running=Running(status=found))
+    facts = clusters.facts(
+        settings, cib, now=NOW, fencing_attempts=tried, machine=machine, running=Running(status=found)
+    )
     diagnosis = examine(facts)
     gathered = GatheredFacts(facts=facts, sources="quorate.toml, this machine and the running cluster")
     paragraphs = doctor_text.format_report(diagnosis, gathered).split("\n\n")[1:]

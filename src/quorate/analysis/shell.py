@@ -52,6 +52,7 @@ class SimulatedConnection:
     def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
         replies: list[protocol.Answer] = []
         world, process = self._cluster.world, self._cluster.nodes[self._node].manager_process
+        # `process.run` changes when the manager restarts
         deadline, incarnation = world.now + int(timeout * SECOND), process.run
         self._cluster.ask(self._node, request, replies.append)
         while not replies:

@@ -1,8 +1,8 @@
 """Creates quorate's own directories with the same permissions, whichever process creates them first.
 
 A daemon, a command or an agent may be the first to run on a machine, under any umask. An older release or an
-administrator may have created a directory that is open to too many users. `make_owned` creates such a directory or
-corrects it, so the next start repairs it. `make` is for directories in which other programs have files too.
+administrator may have created a directory that is open to too many users. `own` creates such a directory or corrects
+it, so the next start repairs it. `make` is for directories in which other programs have files too.
 """
 
 from __future__ import annotations

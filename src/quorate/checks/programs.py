@@ -128,6 +128,7 @@ def _parse_sandbox_reply(result: ProgramResult) -> ProgramResult:
     except ValueError:
         reply = {"refused": result.errors or "it did not end in time"}
     if "refused" in reply:
+        # the message says that the sandbox could not be set up
         raise NotChecked(say("drill.no-stage", why=" ".join(reply["refused"].split())[:_REASON_MAX]))
     return ProgramResult(code=reply["code"], data=reply["output"].encode(), created=tuple(reply["created"]))
 

@@ -2,6 +2,8 @@
 
 FILE is a *document*: a declarative description of the whole cluster, with its settings, nodes and resources. The
 command makes the running cluster match it, or with --local only this machine's quorate.toml.
+
+The *settings* are the part of quorate.toml that all nodes share (`Agreed`). The *configuration* is the CIB's.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """`quorate arbiter`: add, change or remove arbiters while the cluster runs.
 
 An arbiter is a third party (quorum disk, lock service, witness, ...) that helps to decide whether a partition may run
-resources.
+resources. Each command builds a changed copy of `cluster.agreed`, the settings that all nodes share, and `propose` asks
+the cluster to commit it. `wishes` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations

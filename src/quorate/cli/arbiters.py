@@ -1,9 +1,16 @@
 """The command `quorate arbiters`: shows each arbiter's current answer or, with `--table`, the outcome of every
 combination of answers.
 
-Arbiters are the third parties (quorum disk, lock service, witness, ...) that help to decide whether a partition may run
-resources. Each either votes, can veto, or postpones failover. The current state comes from the local manager, the
-node's main daemon. The DC knows the most, because it is the node that queries the arbiters.
+Terms:
+- arbiter: a third party (quorum disk, lock service, witness, ...) that helps to decide whether a partition may run
+  resources. Its *nature* says whether it votes, can veto, or postpones failover.
+- verdict: an arbiter's answer. A voting arbiter answers "granted" if this partition has its votes, and "held" if
+  another node has them. A vetoing arbiter answers "clear" or "objects". "silent" means that there was no answer.
+- rights: what a partition may do: keep its resources, fence, and take over the resources of lost nodes.
+- `Electorate`: the votes of the nodes and arbiters, and how many are needed for quorum.
+
+The current state comes from the local manager, the node's main daemon. The DC knows the most, because it is the node
+that queries the arbiters.
 
 The table needs no running cluster. It is generated from quorate.toml by the same functions that make the real
 decisions.
@@ -50,11 +57,13 @@ def format_table(electorate: Electorate, arbiters: Sequence[Arbiter], policy: st
         "members",
         f"votes ({electorate.needed} needed)",
         *names,
+        # whether the grace period after the loss still runs, in which an arbiter's silence is not a verdict yet
         "moment",
         "keep",
         "fence",
+        # whether the partition may take over resources once the lost nodes are fenced
         "take over once settled",
-        "so this side",
+        "so this side",  # what this partition does as a result
     ]
     table = [header]
     for row in rows[:ROWS_MAX]:
@@ -170,14 +179,14 @@ def _print_trial(node_settings: settings.Settings, as_json: bool) -> int:
 
 
 def format_status(data: dict[str, Any]) -> str:
-    """Format the manager's report on the arbiters (`core/manager/arbiter_status.describe`) as text."""
+    """Format the manager's report on the arbiters (`core/manager/arbiter_status.arbiters_report`) as text."""
     lines = [f"Votes:      {data['votes']} of {data['expected']}, {data['needed']} are needed"]
     if data["tie_breaker"]:
         lines.append(f"Tie:        half of the votes is enough with {data['tie_breaker']}")
     lines.append(f"DC:         {data['dc'] or 'none'}" + (" (it asks)" if data["dc"] == data["node"] else ""))
     if data["deliberating"]:
         lines.append("Moment:     a node is lost and an arbiter's answer is awaited; nothing is started")
-    for permission, reason in data["missing"]:
+    for permission, reason in data["missing"]:  # the rights that this partition lacks
         lines.append(f"Missing:    {permission}: {reason}")
     lines.append("")
     if not data["arbiters"]:
@@ -187,11 +196,13 @@ def format_status(data: dict[str, Any]) -> str:
         if row["detail"]:
             lines.append(f"  {row['detail']}")
     for name in data["postponed"]:
+        # the operator's decision from `quorate takeover`: "now" or "no"
         decision = data["words"].get(name, "")
         wait_reason = "a person has said no" if decision == "no" else "it waits for time or for a person's decision"
         lines.append(
             f"Postponed:  {name} is not taken over yet, {wait_reason}; `quorate takeover now {name}` or `quorate takeover no {name}`"
         )
+    # lost nodes, each with the time that is left until it must have stopped its services or self-fenced
     for name, ms in data["lapses"]:
         expiry = f"ends by itself, in {ms / 1000:.0f} s at the latest" if ms else "has ended by itself"
         lines.append(f"Lapse:      the right of {name} {expiry}")
@@ -199,12 +210,22 @@ def format_status(data: dict[str, Any]) -> str:
 
 
 def _format_weight(row: dict[str, Any]) -> str:
+    """Describe what an arbiter can do.
+
+    A voting arbiter is "held" if the node that runs the services always holds its grant, and "smart" if a node asks for
+    the grant only when another node is lost.
+    """
     if row["nature"] == "vote":
         return f"votes {row['votes']}" + (", held" if row["hold"] else ", smart")
     return "objects" if row["nature"] == "veto" else "postpones"
 
 
 def _format_state(row: dict[str, Any], data: dict[str, Any]) -> str:
+    """Describe an arbiter's current answer.
+
+    In `row`, "word" is the verdict in effect, "counts" says whether it is still in force, and "left_ms" is for how
+    long. "last" is the verdict of the latest poll, which was "last_ms" ago.
+    """
     if row["nature"] == "postpone":
         return "waits" if data["postponed"] else "nothing to postpone"
     last_answer = row["last"]

@@ -33,7 +33,7 @@ from quorate.tools.peer_requests import store_secret, stored_secrets
 from .wrapper import config_option
 
 CLOCK_SKEW_SECONDS = 60  # the nodes' clocks may differ by this much
-_SOCKET_NAME = "door.sock"
+_SOCKET_NAME = "door.sock"  # the console process's Unix socket in the run directory
 _REPLY_BYTES_MAX = 65_536
 _TIMEOUT_SECONDS = 15
 P = ParamSpec("P")

@@ -1,9 +1,17 @@
 """The command `quorate disk`: creates, shows and checks a quorum disk, and writes a poison pill to a node (for the
 fence agent).
 
-A quorum disk is a shared block device, like SBD's, and is one kind of *arbiter* (a third party that helps to decide
-which partition continues). Each node has a *slot* on it for its heartbeat record. A poison pill is a message in a
-node's slot that tells the node to self-fence; the JSON output and the options call it a "letter".
+Terms:
+- quorum disk: a shared block device, like SBD's. It is one kind of *arbiter*, a third party that helps to decide which
+  partition continues.
+- slot: one node's area on the disk. Only that node writes its `Record` there, which has its heartbeat and its part of
+  the lock. A block that cannot be used is read as a `Fault`.
+- lock: a lease that the nodes agree on through their records. One node holds it at a time, and the disk's vote counts
+  for that node's partition.
+- term: one holder's tenure of the lock. Terms have increasing numbers.
+- poison pill: a message on the disk that tells one node to self-fence. The class `Letter`, the JSON output and the
+  options call it a "letter". To *evict* a node is to fence it with a poison pill.
+- boot: the id of one boot of a node. A lock and a poison pill apply to one boot only.
 """
 
 from __future__ import annotations
@@ -139,6 +147,8 @@ def _disk_state(context: _DiskContext, quorum_disk: QuorumDisk) -> dict[str, Any
     live_slots = disk_setup.active_slots(quorum_disk)
     records = quorum_disk.read_records()
     intact_records = [record for record in records if isinstance(record, Record)]
+    # `decided` is the highest term whose holder the record's node knows. The pair (`lineage`, `epoch`) is the version
+    # of that holder's cluster configuration.
     newest_record = max(intact_records, key=lambda record: (record.decided, record.holder.lineage, record.holder.epoch))
     slots = [_slot_state(context, quorum_disk, slot, record, slot in live_slots) for slot, record in enumerate(records)]
     return {
@@ -155,20 +165,23 @@ def _disk_state(context: _DiskContext, quorum_disk: QuorumDisk) -> dict[str, Any
 def _lock_state(
     context: _DiskContext, header: disk_format.Header, records: tuple[Record | Fault, ...], newest_record: Record
 ) -> dict[str, Any]:
+    """Return the state of the lock for the JSON output. `newest_record` is the record that knows the latest term."""
     slot = newest_record.holder.slot
     if slot == NO_SLOT or slot >= len(header.nodes):
         return {"state": "free", "term": newest_record.decided}
     holder = records[slot]
     state = "held"
     if isinstance(holder, Record):
+        # `released` is the highest term that the holder has released
         if holder.released >= newest_record.decided:
             state = "given back"
-        elif holder.boot != newest_record.holder.boot:
+        elif holder.boot != newest_record.holder.boot:  # the holder has rebooted since it took the lock
             state = "held by a former boot"
     return {
         "state": state,
         "term": newest_record.decided,
         "holder": context.node_name(header.nodes[slot]),
+        # a counter that grows each time the holder renews its lease
         "claims": holder.renewal if isinstance(holder, Record) else None,
         "lease_ms": holder.lease_ms if isinstance(holder, Record) else None,
         "epoch": newest_record.holder.epoch,
@@ -179,30 +192,34 @@ def _lock_state(
 def _slot_state(
     context: _DiskContext, quorum_disk: QuorumDisk, slot: int, record: Record | Fault, is_alive: bool
 ) -> dict[str, Any]:
+    """Return the state of one slot for the JSON output. `is_alive` says whether its node is writing heartbeats."""
     node = quorum_disk.header.nodes[slot]
     slot_state: dict[str, Any] = {"slot": slot, "node": context.node_name(node), "id": node}
     if isinstance(record, Fault):
         return {**slot_state, "state": "unusable", "cause": record.text}
     slot_state["state"] = "never written" if record.boot == disk_format.NO_BOOT else "lives" if is_alive else "silent"
-    slot_state["sequence"] = record.sequence
+    slot_state["sequence"] = record.sequence  # grows with each write
     slot_state["boot"] = record.boot.hex()[:8]
     slot_state["age_ms"] = max(0, clock.wall() * 1000 - record.wall_ms) if record.wall_ms else None
     slot_state["sees"] = [
         context.node_name(other)
         for other_slot, other in enumerate(quorum_disk.header.nodes)
+        # `sees` has one bit for each slot whose node is in this node's membership
         if record.sees >> other_slot & 1
     ]
-    slot_state["manager"] = record.manager
+    slot_state["manager"] = record.manager  # whether the node's main daemon has reported recently
     slot_state["watchdog_ms"] = record.watchdog_ms
+    # the node's own bound on the time from a poison pill until it is certainly off
     slot_state["death_ms"] = record.death_ms
     poison_pill = quorum_disk.read_letter(slot)
     if isinstance(poison_pill, Letter):
+        # `answered` is the number of the last poison pill that the node has obeyed
         is_pending = poison_pill.boot == record.boot and poison_pill.number != record.answered
         slot_state["letter"] = {
-            "how": poison_pill.how,
+            "how": poison_pill.how,  # "off" or "reboot"
             "by": context.node_name(poison_pill.by),
             "cause": poison_pill.cause,
-            "open": is_pending,
+            "open": is_pending,  # the node has not obeyed it yet
         }
     elif isinstance(poison_pill, Fault):
         slot_state["letter"] = {"cause": poison_pill.text, "open": False}
@@ -324,7 +341,7 @@ def evict(
     device: str | None,
     node: str,
     how: str,
-    letter_wait: int,
+    letter_wait: int,  # passed on as `pill_timeout_ms`
     boot: str,
     cause: str,
 ) -> int:
@@ -367,6 +384,7 @@ def _evict(
         wall_ms=clock.wall() * 1000,
         cause=cause,
     )
+    # the assumed maximum drift between the nodes' clocks
     drift_ppm = context.arbiter.drift_ppm if context.arbiter is not None else 10_000
     eviction = Eviction(
         node,
@@ -375,6 +393,7 @@ def _evict(
         clock.now(),
         drift_ppm=drift_ppm,
         pill_timeout_ms=pill_timeout_ms,
+        # the caller has named the target's boot id, so it was not just taken from the disk
         is_named=bool(boot),
     )
     while True:

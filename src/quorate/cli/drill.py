@@ -190,7 +190,7 @@ def _run_drill(
     """Check the preconditions, plan the drill, ask for confirmation and execute it. Return the exit code."""
     now = int(time.time())
     (service,) = find_services(cluster.cib, now, (name,))
-    # left over from an earlier drill
+    # remove the expired constraints that an earlier drill has left
     clear(cluster.backend, unpack(cluster.cib.root, now), service.id, expired=True)
     cib = cluster.backend.cib()
     obstacles = _obstacles(cluster, cluster.status, cib, service, is_hard)

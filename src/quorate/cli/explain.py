@@ -28,8 +28,8 @@ LAST = "last"  # the value of --incident if no time is given
 def find_incident(segments: Sequence[RecordingSegment], at_ns: int | None, resource: str | None) -> Incident | None:
     """Find an incident in a node's recording segments.
 
-    The search starts with the last segment, or with those around `at_ns`. It extends to earlier ones only if nothing
-    was found, or if the incident may have started there.
+    The search starts with the last segment, or with those around `at_ns`. It extends to earlier segments only if
+    nothing was found, or if the incident may have started in one of them.
     """
     from quorate.analysis.incidents.facts import FactReader
     from quorate.model.ids import SECOND

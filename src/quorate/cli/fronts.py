@@ -1,7 +1,7 @@
 """`quorate fronts`: start the process that holds this node's volume exports.
 
-A *front* is a volume export: the device between a volume on shared disks and its iSCSI targets. The *keeper* is the
-background process that holds all fronts of the node.
+A *front* is a volume export: the device between a volume on shared disks and its iSCSI targets. One background process
+holds all fronts of the node. The code calls it the *holder* or the *keeper*.
 """
 
 from __future__ import annotations

@@ -1,7 +1,10 @@
 """The command `quorate history [list | show | diff | restore]`.
 
-It shows, compares and restores earlier configurations, which each node keeps in its state directory. A *fork* is a
-configuration that a node had but the cluster did not adopt.
+It shows, compares and restores earlier configurations, which each node keeps in its state directory.
+
+A *fork* is a configuration that a node had but the cluster did not adopt. Its `document` is that configuration, and its
+`base`, if known, is the configuration from which it diverged. crm_mon warns about a fork with lost changes until
+somebody has looked at it, which marks it as *seen*.
 """
 
 from __future__ import annotations

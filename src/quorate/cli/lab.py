@@ -1,6 +1,7 @@
 """`quorate lab`: runs test clusters on this machine, to rehearse failures with one's own configuration.
 
-Each test cluster is a `Laboratory`, whose nodes are Linux namespaces.
+Each test cluster is a `Laboratory`, whose nodes are Linux namespaces. A `Plan` describes its nodes and networks, and a
+*stack* is the cluster software that runs on them.
 """
 
 from __future__ import annotations
@@ -89,7 +90,8 @@ def _use_lab_fence_agent(primitive: etree._Element, nodes: Sequence[str]) -> Non
         for pair in primitive.findall("instance_attributes/nvpair")
         if pair.get("name") in _KEPT_FENCE_PARAMETERS
     }
-    # It maps to plugs of the real device. In the lab, a plug is named after its node.
+    # The host map names plugs of the real device, so it is replaced by a host list. In the lab, a plug is named after
+    # its node.
     if "pcmk_host_map" in parameters:
         hosts = [
             entry.partition(":")[0].strip()
@@ -193,12 +195,15 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
     configuration = _call_or_fail(lambda: etree.parse(str(cib)).getroot()) if cib else None
     names = tuple(nodes.split(",")) if nodes else nodes_of(configuration) or ("n1", "n2", "n3")
     stack = demonstration.STACKS[engine]()
+    # `needs()` says what this machine lacks to run a lab, if anything
     fail_on_problem(needs() or stack.missing())
 
     def start() -> None:
         text = None if configuration is None else adapt_for_lab(configuration, names, real_agents)
         plan = dataclasses.replace(
-            stack.plan(names, two_node=len(names) == 2, as_real=True), is_guarded=not real_agents
+            # in a guarded lab, the nodes cannot change the files of this machine
+            stack.plan(names, two_node=len(names) == 2, as_real=True),
+            is_guarded=not real_agents,
         )
         laboratory = Laboratory(plan, detached=True, name=name)
         try:
@@ -223,6 +228,7 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
 
 def _print_next_steps(name: str, plan: Plan) -> None:
     addresses = ", ".join(f"{node} is {plan.address(node)}" for node in plan.nodes)
+    # FLOATING is the lab's virtual IP
     click.echo(f"The laboratory {name} is up: {addresses}, and {FLOATING} is free for a service. Look around with:")
     option, first_node = "" if name == NAME_DEFAULT else f" --name {name}", plan.nodes[0]
     hints = (
@@ -237,6 +243,7 @@ def _print_next_steps(name: str, plan: Plan) -> None:
     )
     width = max(len(arguments) for arguments, _ in hints)
     for arguments, explanation in hints:
+        # `typed()` is how the user invokes quorate
         click.echo(f"  {typed()} lab {arguments:<{width}}  # {explanation}")
 
 
@@ -244,14 +251,14 @@ def _print_next_steps(name: str, plan: Plan) -> None:
 def list_() -> None:
     """List the running test clusters and their nodes."""
     fail_on_problem(needs())
-    running_labs = left_up()
+    running_labs = left_up()  # the names of the labs that are running
     for name in running_labs:
         laboratory = _call_or_fail(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
         states = laboratory.order("state")["nodes"]
         click.echo(
             f"{name}: " + ", ".join(f"{node} {_format_state(state, laboratory.plan)}" for node, state in states.items())
         )
-        laboratory.leave()
+        laboratory.leave()  # disconnect from the lab, and leave it running
     if not running_labs:
         click.echo(f"No laboratory is up: start one with `{typed()} lab up`", err=True)
 

@@ -1,8 +1,11 @@
 """`quorate leave --forget`: remove this node from its cluster permanently.
 
-A node that has left can no longer change the settings, so it asks another node to remove it. That node moves this
-node's resources away, stops it, and then deletes it from the settings. Its reply cannot reach a stopped node, so this
-command only knows that the local node has stopped.
+A node that has left can no longer change the settings, so it asks another node to remove it (the request `SeeOut`). The
+other node moves this node's resources away, stops this node, and then deletes it from the settings. The reply cannot
+reach a stopped node, so this command only knows that the local node has stopped.
+
+`cluster.agreed` is the part of quorate.toml that all nodes share, and `propose` asks the cluster to commit a changed
+copy of it. `wishes` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations

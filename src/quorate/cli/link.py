@@ -1,4 +1,8 @@
-"""`quorate link`: list, add, change or remove heartbeat links while the cluster runs."""
+"""`quorate link`: list, add, change or remove heartbeat links while the cluster runs.
+
+Each change builds a modified copy of `cluster.agreed`, the part of quorate.toml that all nodes share, and `propose`
+asks the cluster to commit it. `wishes` holds the common options, such as --dry-run and --force.
+"""
 
 from __future__ import annotations
 

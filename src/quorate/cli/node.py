@@ -1,7 +1,7 @@
 """`quorate node`: list the cluster's nodes, and add, replace, remove or rename them while it runs.
 
 `Agreed` is the part of quorate.toml that all nodes share. Each command builds a changed copy of it, and `propose` asks
-the cluster to commit that.
+the cluster to commit that. `wishes` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations
@@ -200,10 +200,10 @@ def rename(cluster: SettingsClient, wishes: ChangeOptions, former: str, name: st
 
 
 def _lock_owner_warnings(new_settings: Agreed, old_name: str, name: str) -> Iterator[str]:
-    """Yield a warning for each lock arbiter that knows the node by its old name.
+    """Yield a warning for each lock service (an arbiter of the kind "lock") that knows the node by its old name.
 
-    A lock service grants the lock only to the names in its own file, and the renamed node first asks for it when the
-    other nodes are lost.
+    A lock service grants its lock only to the names in its own configuration file. The renamed node may not ask for the
+    lock until the other nodes are lost, so the mismatch would show only then.
     """
     for arbiter in new_settings.arbiters:
         if arbiter.kind == "lock":

@@ -1,6 +1,8 @@
 """`quorate prove [--config FILE] [--cib FILE] [-v | --json | --show CASE | --against OLD]`.
 
-The command simulates faults on a cluster's configuration. The result is a `Proof`, with one verdict for each fault.
+The command simulates faults on a cluster's configuration. A *case* is one fault, and a *run* is one simulation of it
+with one random seed. The result is a `Proof`, with one `Verdict` (outcome) for each case. A verdict is *grave* if
+services do not recover by themselves, or run twice.
 """
 
 from __future__ import annotations
@@ -34,8 +36,9 @@ EXIT_SAFE, EXIT_WARNING, EXIT_UNSAFE, EXIT_INCOMPLETE = 0, 1, 2, 3  # exit codes
 def exit_code(inputs: Inputs, proof: Proof) -> int:
     """Return the exit code for a proof.
 
-    A single fault that ends badly, or would if the services ran on other nodes, is unsafe. A double fault that does is
-    only a warning.
+    A service that runs twice is always unsafe. So is a single fault with a grave verdict, or one in which fencing fails
+    or hits the wrong node, because that would be grave if the services ran on other nodes. Any other bad outcome,
+    including a grave one of a double fault, is only a warning.
     """
     verdicts = proof.verdicts
     if any(
@@ -217,7 +220,7 @@ def format_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_
                 for name in proof.services
             ],
             "faults": [_fault_to_json(verdict, proof, remedies.get(verdict.id)) for verdict in proof.verdicts],
-            "store": [
+            "store": [  # the outages of a primary that is elected through the two-node key-value store
                 {
                     "fault": effect.fault.id,
                     "lost": effect.lost_node,
@@ -225,6 +228,7 @@ def format_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_
                 }
                 for effect in store_effects(inputs.settings.store.nodes, proof.verdicts)
             ],
+            # each node's guarantee to self-fence within a known time
             "promises": msgspec.to_builtins(inputs.promises),
             "not_simulated": list(inputs.not_simulated),
             "too_full": [node.to_dict() for node in inputs.memory_shortages],
@@ -249,7 +253,7 @@ def _fault_to_json(verdict: Verdict, proof: Proof, remedy: Remedy | None) -> dic
         "fenced": sorted(verdict.worst_run.fenced),
         "self_fenced": list(verdict.worst_run.self_fenced),
         "runs": verdict.run_count,
-        "runs_so": verdict.outcome_count,
+        "runs_so": verdict.outcome_count,  # how many of the runs had this verdict
         "why": in_words(detail_message(verdict, proof)),
         "remedy": list(remedy.lines) if remedy is not None else [],
         "problem": verdict.problem,

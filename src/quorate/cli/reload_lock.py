@@ -1,9 +1,10 @@
 """Waits until it is safe to restart this node's engine (its membership and messaging process) for `quorate reload`.
 
-It is safe when the cluster is idle and no other node is reloading.
+It is safe when the cluster is idle and no other node is reloading. The requests go to the local *manager*, the node's
+main daemon.
 
-The nodes take turns by means of a node attribute, the reload claim, which each sets for itself. The replicated log puts
-these changes in one order, so a node that sees another claim beside its own withdraws its claim and waits. A claim
+The nodes take turns by means of a node attribute, the *reload claim*, which each sets for itself. The replicated log
+puts these changes in one order, so a node that sees another claim beside its own withdraws its claim and waits. A claim
 disappears with its node: a node that is lost and fenced during a reload blocks no other.
 """
 

@@ -1,7 +1,11 @@
 """`quorate replay`: replays the recorded inputs of each node's manager, and shows what the node knew at a given moment.
 
-The manager is a node's main daemon, a deterministic state machine that turns events into effects. A recording consists
-of segments, one per file.
+Terms:
+- manager: a node's main daemon, a deterministic state machine that turns events into effects.
+- segment: one file of a recording. Its header (`opening`) has a saved state of the manager, from which a `Player`
+  replays the events.
+- engine: the membership and messaging layer. A *view* is one membership that it reports.
+- arbiter: a third party that helps to decide which partition may continue.
 """
 
 from __future__ import annotations
@@ -48,23 +52,26 @@ READ_ONLY_COMMANDS = (
     "corosync-quorumtool",
     "corosync-cfgtool",
 )
-_DENIED_PERMISSIONS = {
+_DENIED_PERMISSIONS = {  # What a node may not do, by the name of the permission that it lacks.
     "all": "may do nothing",
     "keep": "may not keep its services",
     "fence": "may not fence",
     "write": "may not change the configuration",
     "take-over": "may not take over services",
 }
-_REASONS = {
-    "no-view": "it is in no group",
+_REASONS = {  # Why a node lacks a permission, by the manager's reason code. "It" is the node.
+    "no-view": "it is in no group",  # it has no membership yet
     "not-synced": "it has not agreed with the others on a state yet",
     "votes": "too few votes",
     "vetoed": "the engine has no quorum",
     "wait-for-all": "it has not seen all nodes since it started",
+    # after a switch between the built-in engine and Corosync, the node must first look for its peers on the other
+    # engine
     "engine": "the others may have another engine, and it has not looked there yet",
-    "files": "the files of the nodes differ in who votes",
+    "files": "the files of the nodes differ in who votes",  # their quorate.toml files
     "epoch-not-durable": "not enough nodes have the state on their disks yet",
 }
+# Reason codes of the form "KIND:NAME,NAME". The names of the nodes or arbiters follow the text.
 _REASONS_WITH_NAMES = {"unsettled": "services may still run on", "unheard": "no answer yet from the arbiter"}
 
 
@@ -144,6 +151,7 @@ def _format_node_state(player: Player, steps: Sequence[ReplayedEvent]) -> Iterat
 
 
 def _format_denied_permissions(situation: Situation) -> Iterator[str]:
+    # the permissions that the node lacks, each with its reason code
     for permission, reason in situation.rights.why:
         kind, _, names = reason.partition(":")
         explanation = (

@@ -1,4 +1,8 @@
-"""`quorate set`: change an option that all nodes share."""
+"""`quorate set`: change an option that all nodes share.
+
+The command builds a changed copy of `cluster.agreed`, the shared part of quorate.toml, and `propose` asks the cluster
+to commit it. `wishes` holds the common options, such as --dry-run and --force.
+"""
 
 from __future__ import annotations
 

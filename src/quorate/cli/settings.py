@@ -1,7 +1,8 @@
 """`quorate settings`: show the settings that the nodes share, and resolve files that differ from them.
 
-The *agreed* settings are the part of quorate.toml that the cluster has committed for all nodes. Each node also keeps a
-copy in its own file, which somebody may have edited.
+The *agreed* settings are the part of quorate.toml that the cluster has committed for all nodes. Their `epoch` counts
+the changes. Each node also keeps a copy in its own file, which somebody may have edited. `propose` asks the cluster to
+commit new settings, and `wishes` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations
@@ -57,6 +58,7 @@ def diff(config: str | None) -> int:
 def _diff(config: str | None) -> int:
     """Print how each node's quorate.toml differs from the agreed settings, and return the exit code."""
     cluster = SettingsClient(config)
+    # each node's report, which includes the settings in its own file
     answers = cluster.query_fitness(cluster.agreed)
     has_differences = False
     for name, report in answers.by_node.items():
@@ -64,7 +66,7 @@ def _diff(config: str | None) -> int:
             ("it cannot be used",)
             if report.file is None
             else ()
-            if report.is_behind
+            if report.is_behind  # the file only has an older version of the agreed settings
             else differences(cluster.agreed.without_bookkeeping, report.file)
         )
         has_differences |= bool(changes)

@@ -1,7 +1,8 @@
 """The `quorate storage` command group, with its subcommands `create`, `status` and `give-back`.
 
-A storage set is a RAID array on disks that two controllers share, with its volumes and exports. Each set has a home
-controller, where it normally runs. The commands that change an existing set are in `storage_changes`.
+A storage set is a RAID array on disks that two controllers (the cluster's nodes) share, with its volumes and exports. A
+volume is exported by iSCSI, or by NFS as a *share*. Each set has a *home* controller, where it normally runs. To *give
+back* a set is to move it there. The commands that change an existing set are in `storage_changes`.
 """
 
 from __future__ import annotations
@@ -34,6 +35,8 @@ else:
 # The status of the storage sets, as text and as JSON values.
 
 
+# The status line for each mode of the write cache. "An answer" is the acknowledgement of a client's write, and {} is
+# the journal device.
 _CACHE_DESCRIPTIONS = {
     CacheMode.NONE: "no write cache: an answer means that the data is on the disks",
     CacheMode.WRITE_BACK: "write cache on (write-back): an answer means that both controllers have the data in {}",

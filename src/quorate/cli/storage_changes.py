@@ -3,6 +3,9 @@ volumes).
 
 They are `quorate storage replace`, `spare`, `grow`, `extend`, `add-volume`, `remove-volume`, `clients`, `password`,
 `rename` and `delete`.
+
+A set exports either iSCSI `volumes` or NFS `shares`. The `front` of an iSCSI volume is the id of the resource that
+exports it.
 """
 
 from __future__ import annotations
@@ -171,7 +174,7 @@ def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
         staged.commit()
 
     try:
-        staged = session.staged
+        staged = session.staged  # a working copy of the CIB, whose changes take effect at `commit`
         check_names(
             storage_of(staged.original.root),
             state.storage_set.name,

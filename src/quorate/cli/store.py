@@ -43,7 +43,7 @@ def status(as_json: bool, for_patroni: bool) -> int:
         state = connection.query_state()
         problem = (
             format_refusal(requests.Unavailable(state.why, about=state.other, because=state.because))
-            if state.why
+            if state.why  # `why` is the reason why the store accepts no changes; "" if it does
             else ""
         )
         if as_json:
@@ -56,7 +56,7 @@ def status(as_json: bool, for_patroni: bool) -> int:
         click.echo(f"The store {'does not accept changes: ' + problem if problem else mode_text}")
         keys = f"{format_count(state.keys, 'key')}, {state.claims} of them by quorate claim"
         click.echo(f"{keys}; {format_count(state.leases, 'lease')}; revision {state.revision}")
-        for path in state.kept:
+        for path in state.kept:  # files with values that the store has set aside
             click.echo(
                 f"Values that do not count any more are in {path}. Look whether something is missing, then delete it"
             )
@@ -133,10 +133,10 @@ def leave() -> int:
     with StoreConnection(os.environ) as connection:
         start_time = time.clock_gettime(time.CLOCK_BOOTTIME)
         while True:
-            state = connection.ask(requests.Part())
+            state = connection.ask(requests.Part())  # the request to leave the store
             if not isinstance(state, requests.StoreState):
                 raise reply_error(state)
-            if state.is_released:
+            if state.is_released:  # the other node continues alone
                 click.echo(
                     f"{state.other} goes on alone. Now remove {state.node} from [store] in quorate.toml on all nodes"
                 )

@@ -39,7 +39,9 @@ if TYPE_CHECKING:
     from quorate.analysis.update.plan import UpdatePlan
     from quorate.analysis.update.predicted import Prediction
 
+# exit codes: nothing was done; the run has stopped; the run is still in progress
 EXIT_REFUSED, EXIT_STOPPED, EXIT_STILL_RUNNING = 1, 2, 3
+# the interval between status queries; the interval between checks while a replica may be catching up
 POLL_SECONDS, CATCH_UP_SECONDS = 0.5, 5.0
 WINDOW_MINUTES_MIN = 10
 _HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
@@ -461,7 +463,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
     is_member = any(member.name == node for member in reply.nodes)
     # a remote node has no quorate.toml and no peer RPC service
     settings = cluster.settings() if is_member else None
-    if what == "clear":
+    if what == "clear":  # whether the cluster can do without the node
         unavailable_arbiters = tuple(faulty_arbiters(settings)) if settings is not None else ()
         # A replica on the previously updated node may still be catching up.
         may_be_catching_up = run is not None and any(turn.ended_at for turn in run.turns)
@@ -473,6 +475,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
                 break
             time.sleep(CATCH_UP_SECONDS)
             reply, cib = cluster.status_and_cib()
+            # stop waiting if the run has moved on or ended
             if run is None or reply.updates is None or reply.updates.run is None or reply.updates.run.key != run.key:
                 break
     else:

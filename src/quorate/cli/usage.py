@@ -98,6 +98,7 @@ def _service_row(service: ServiceUsage, node: str) -> tuple[str, ...]:
 
 
 def _needed_mib(node: NodeUsage) -> int:
+    # `others_mib` is the memory that the node needs apart from its services
     return node.others_mib + sum(service.memory_mib for service in node.services)
 
 

@@ -53,7 +53,9 @@ def outcome_from_facts(facts: Sequence[Fact], interruptions: Iterable[Interrupti
             outages[interruption.resource] = None
         else:
             outages[interruption.resource] = (
+                # the minimum: from when the outage was noticed
                 total_ns[0] + interruption.until - interruption.noticed,
+                # the maximum: from when the service was last known to work
                 total_ns[1] + interruption.until - interruption.since,
             )
     return IncidentOutcome(
@@ -166,8 +168,10 @@ def format_what_if(path: Path, change: str, at: str, past_durations: Durations |
 
 
 def _minimum_duration_ns(scenario: Script, key: tuple[str, str, str], past_durations: Durations) -> int:
-    """Return the shortest time that a timed-out action may have needed. That is its longest past duration, if that
-    exceeds its timeout.
+    """Return the shortest time that a timed-out action may have needed.
+
+    That is the time after which it timed out plus `TIMEOUT_OVERRUN_NS`, or the longest time that it has taken on other
+    occasions, whichever is greater.
     """
     _, resource, operation = key
     past_ns = past_durations.get(durations.action_key(resource, operation), ActionStats()).longest_ms * MILLISECOND

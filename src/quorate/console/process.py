@@ -113,6 +113,7 @@ class Console:
         """Serve pages and metrics until cancelled. `sockets` has the bound sockets under the keys `PAGES` and
         `METRICS`.
         """
+        # the supervisor sends the log file's descriptor over this socket
         asyncio.get_running_loop().add_reader(logs.fileno(), logs.take, self._log)
         await asyncio.gather(
             self._serve_pages(sockets.get(PAGES), pages),
@@ -128,6 +129,7 @@ class Console:
             None if self.gate.is_plain else await self._retry(lambda: tls.server_context(path, path, checks_time=False))
         )
         self._log.write("notice", "started", {"process": f"The console at {self.base_url}", "version": __version__})
+        # wraps the socket to enforce the connection limits
         listener = web.let_in(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)
         await web.make_server(pages, context, (path, path), self._log_start_error, checks_time=False).serve([listener])
 
@@ -224,6 +226,7 @@ def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.soc
     """Run the console in a child of the supervisor. It exits when its parent does, or on a signal."""
     gc.freeze()  # What is loaded stays anyway. Scanning it would only cause shared pages to be copied.
     gc.enable()
+    # close all other files that were inherited from the supervisor
     unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
     paths = places.places(settings)
     log = Log(settings.node, "console", settings.log_file)
@@ -239,6 +242,7 @@ def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.soc
         log.write("error", "cannot-start", {"error": f"the console: root privileges cannot be dropped: {error}"})
         while True:  # Wait until the settings change. A restart would fail in the same way.
             signal.pause()
+    # the paths that the process may still use under SELinux or AppArmor
     needs = [Need("run", str(paths.run)), Need("run", str(paths.console)), Need("read", str(places.config_path(None)))]
     unprivileged.confine("console", [*needs, Need("state", str(paths.state), store.descriptor)], log)
     workers.start()
@@ -273,7 +277,7 @@ def _restrict_to_root(route: BaseRoute) -> BaseRoute:
     endpoint = route.endpoint
 
     async def root_only_endpoint(request: Request) -> Response:
-        if request.state.visitor.user not in acl.UNRESTRICTED_USERS:
+        if request.state.visitor.user not in acl.UNRESTRICTED_USERS:  # `visitor` is the authenticated user
             text = "The metrics show the whole cluster, so only root and hacluster see them here."
             raise Refused(403, "insufficient-priv", text, rc=4)
         return cast(Response, await endpoint(request))

@@ -3,6 +3,12 @@
 Within `/api/v1`, fields are only added. They are never renamed, removed or given another meaning. The class docstrings
 appear in the OpenAPI description. A field whose name contains `said` normally holds a localized message (a code and
 fields) for the English text beside it. Times are wall-clock seconds.
+
+Terms:
+- two-node store: quorate's key-value store for two-node clusters.
+- claim: a name that a program has reserved for its node in that store.
+- staged change: a configuration change that a user has prepared but not applied yet.
+- proof: the result of simulating faults against a configuration.
 """
 
 from __future__ import annotations
@@ -53,7 +59,8 @@ class Node(msgspec.Struct, frozen=True, kw_only=True):
     memory_mib: int = 0  # 0 if it has not been measured.
     memory_needed_mib: int = 0  # Memory that cannot be freed without swapping.
     services_memory_mib: dict[str, int] = {}  # Each service's share of that.
-    store_keys: int = 0  # Keys that its programs have won in the two-node store, as a primary does.
+    # How many keys its programs hold in the two-node store, such as a primary's leader key.
+    store_keys: int = 0
     has_claims: bool = False  # It holds claims made with `quorate claim`.
     promise: Text | None = None  # Its promise to self-fence. None in a cluster without watchdog and arbiter.
     self_fence_ms: int = 0  # It resets itself after being cut off for this long. 0 if it makes no such promise.
@@ -75,6 +82,7 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     kind: str
+    # "granted": this partition has the arbiter's votes or consent. "silent": the arbiter does not answer.
     state: Literal["granted", "free", "refused", "silent", "unknown"]
     text: str = ""
     said: Said | None = None  # `text` as a localized message, if there is one.
@@ -94,7 +102,7 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     operation: str
     interval_ms: int
-    code: int
+    code: int  # The agent's exit code.
     reason: str
     said: str = ""  # The agent's exit reason.
     at: int | None = None
@@ -203,8 +211,8 @@ class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
     """The timeline of an incident. `questions` are the questions about it that have not been answered yet."""
 
     incident: Incident
-    marks: tuple[Mark, ...] = ()
-    bars: tuple[Bar, ...] = ()
+    marks: tuple[Mark, ...] = ()  # The events of the incident.
+    bars: tuple[Bar, ...] = ()  # Where each resource ran, and when.
     questions: tuple[Question, ...] = ()
 
 
@@ -370,6 +378,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     text: str
     kind: str
+    # "not-played" means that the fault was not simulated.
     verdict: Literal["unsafe", "all-down", "stays-down", "at-risk", "outage", "survives", "not-played"]
     faults_at_once: int = 1
     seconds: float = 0  # The longest outage.

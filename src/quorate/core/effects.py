@@ -5,8 +5,13 @@ Machines inside the manager use `Log` to submit an entry to the replicated log, 
 traffic for the engine (the membership and messaging process). All other effects go to the driver. Every effect that
 takes time is answered by an event of `core/events` with the same key.
 
-A "lineage" identifies one line of history of the configuration, and a "fork" is a configuration that has diverged from
-the cluster's.
+Terms:
+- view: an agreed membership. Its *epoch* is a number that grows with each view.
+- promised epoch: the highest epoch that this node has agreed to take part in, as in Paxos. It is unrelated to a node's
+  *promise to self-fence* within a known time.
+- lineage: the highest epoch whose starting state a majority has on disk. When separated nodes meet, the configuration
+  with the higher lineage wins.
+- fork: a configuration that has diverged from the cluster's.
 """
 
 from __future__ import annotations
@@ -59,8 +64,8 @@ class ToEngine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SaveState(msgspec.Struct, frozen=True, kw_only=True):
-    """Store the promised epoch, and the configuration as a new generation, atomically and durably. Answer:
-    `Saved(key)`.
+    """Store the promised epoch, and the configuration as a new generation (a complete stored copy), atomically and
+    durably. Answer: `Saved(key)`.
     """
 
     key: int
@@ -106,7 +111,8 @@ class SavePromiseTable(msgspec.Struct, frozen=True, kw_only=True):
 
     key: int
     data: bytes
-    binds_release: bool  # a release without promises must refuse to run with this state directory
+    # if true, a release that does not know such promises must refuse to run with this state directory
+    binds_release: bool
 
 
 class SaveFork(msgspec.Struct, frozen=True, kw_only=True):
@@ -136,7 +142,8 @@ class SaveSettings(msgspec.Struct, frozen=True, kw_only=True):
     them to everything on this node that uses settings.
     """
 
-    agreed: Agreed
+    agreed: Agreed  # the settings on which the nodes have agreed
+    # A local edit of the settings file that is now obsolete, for `ManagerConfiguration.obsolete_edit`.
     obsolete_edit: Agreed | None = msgspec.field(
         default=None, name="passed"
     )  # a local edit that is now obsolete, for `ManagerConfiguration.obsolete_edit`
@@ -160,9 +167,9 @@ class SwitchEngine(msgspec.Struct, frozen=True, kw_only=True):
 class RunAgent(msgspec.Struct, frozen=True, kw_only=True):
     """Run one action of a resource agent (ocf, lsb, systemd, service). Answer: exactly one `AgentExited(key)`.
 
-    `key` is unique on this node for this run of the manager. The driver writes the ledger before it executes the agent,
-    builds the environment (CONTRACT: OCF_*), and kills the whole process group after `timeout_ms`
-    (`AgentExited.timed_out`).
+    `key` is unique on this node for this run of the manager. Before it executes the agent, the driver records the
+    action in the ledger, by which a restarted manager finds agents that still run. The driver also builds the agent's
+    environment (OCF_*), and kills the whole process group after `timeout_ms` (`AgentExited.timed_out`).
     """
 
     key: str
@@ -232,7 +239,7 @@ class CallRemote(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     node: str
-    call: int  # the number of this connection, which `RemoteMessageReceived` and `RemoteLost` repeat
+    call: int  # the number of this connection, which `RemoteHeard` and `RemoteLost` repeat
     address: str
     port: int
     is_of_machine: bool = False  # `address` may be the name of the node on which a container runs
@@ -278,9 +285,9 @@ class AskArbiter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SetFeederTerms(msgspec.Struct, frozen=True, kw_only=True):
-    """Send these terms to the feeder, the process that feeds the watchdog.
+    """Send these terms, the conditions under which the watchdog may be fed, to the feeder (the process that feeds it).
 
-    From now on, the driver checks each start against them (`core/promises/feeding.start_refusal`).
+    From now on, the driver checks each resource start against them (`core/promises/feeding.start_refusal`).
     """
 
     terms: FeederTerms

@@ -2,8 +2,15 @@
 (BOOTTIME ns) as the second argument of `handle`.
 
 Most come from the driver (daemon or simulator), often in answer to an effect of `core/effects`. The others arise inside
-the manager, whose components are called parts. An entry is an item of the replicated log, a view is an agreed
-membership, and the engine is the process that provides membership and messaging.
+the manager.
+
+Terms:
+- part: a component of the manager.
+- entry: an item of the replicated log.
+- engine: the process that provides membership and messaging.
+- view: an agreed membership. Its *epoch* is a number that grows with each view.
+- arbiter: an external tie-breaker. Its *grant* is a lease on its votes.
+- `Said`, `Sentence`: localized messages.
 """
 
 from __future__ import annotations
@@ -27,7 +34,8 @@ from quorate.model.zones import UTC, Zone
 class StoredState(msgspec.Struct, frozen=True, kw_only=True):
     """The state that was on disk at startup."""
 
-    # the highest epoch that this node has promised, as stored by `SavePromise` or `SaveState`
+    # The highest epoch that this node has agreed to take part in, as in Paxos. It was stored by `SavePromise` or
+    # `SaveState`.
     promised: int
     position: entries.Position  # the log position after all entries of `journal`
     cib: bytes | None  # None if nothing was stored
@@ -36,9 +44,9 @@ class StoredState(msgspec.Struct, frozen=True, kw_only=True):
     journal: tuple[tuple[entries.Position, bytes], ...] = ()
     # the position of `cib` itself; the lowest possible if unknown
     base: entries.Position = entries.Position(0, 0)
-    dirty: bool = False  # as stored by `SavePromise`
-    forked: str = ""  # as stored by `SavePromise`
-    promises: bytes = b""  # as stored by `SavePromiseTable`
+    dirty: bool = False  # the stored configuration has changes that were never committed
+    forked: str = ""  # the name under which it is kept if it has diverged from the cluster's; otherwise ""
+    promises: bytes = b""  # the nodes' promises to self-fence, as stored by `SavePromiseTable`
 
 
 class Started(msgspec.Struct, frozen=True, kw_only=True):
@@ -90,8 +98,8 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     timed_out: bool = False  # it was killed at its timeout
     killed: bool = False  # it was killed by `KillAgent`
     missing: bool = False  # the agent is not installed
-    # Its process group could not be killed within the grace period, so what it does is unknown. Another `AgentExited`
-    # follows when it is finally gone.
+    # The agent's process group could not be killed within the grace period, so it may still be acting. Another
+    # `AgentExited` follows when it is finally gone.
     alive: bool = False
     reason: str = ""  # the last ocf-exit-reason
     output: str = ""  # standard output, bounded (fence lists, metadata)
@@ -269,7 +277,7 @@ class Situation(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     view: group.View | None
-    synced: bool
+    synced: bool  # the members have synchronized their state in this view
     node: str
     dc: str | None  # None while synchronizing
     online: tuple[str, ...]  # synchronized members
@@ -278,19 +286,19 @@ class Situation(msgspec.Struct, frozen=True, kw_only=True):
     absent: tuple[str, ...]  # known nodes that are not members
     rights: Rights
     boot_ids: tuple[tuple[str, str], ...]  # of every node ever seen in this cluster's life
-    incarnation: int
+    incarnation: int  # the random number that identifies this run of the manager
     # No other partition can have permission to fence now. This takes a majority or an arbiter's grant; two_node and
     # no-quorum-policy=ignore do not give it.
     exclusive: bool = False
     # absent nodes against which nothing is done until a timeout or an operator's decision
     postponed: tuple[str, ...] = ()
-    # (lost node, ms) that this partition waits because of the node's promise
+    # (lost node, ms): how long this partition waits for that node's promise to expire
     lapses: tuple[tuple[str, int], ...] = ()
     lapsed_at: tuple[tuple[str, int], ...] = ()  # (lost node, BOOTTIME ns) at which that wait ends
     # Lost nodes that do not count as stopped although fencing is disabled, because no wait proves it.
     unproven: tuple[str, ...] = ()
-    # Where nodes self-fence, the only lost nodes that count as stopped because of `stonith-enabled=false` alone. None
-    # in other clusters.
+    # In a cluster whose nodes self-fence: the lost nodes that count as stopped merely because `stonith-enabled=false`.
+    # Other lost nodes do not. None in other clusters.
     presumed_off: tuple[str, ...] | None = None
     watchdogs: tuple[str, ...] = ()  # nodes whose watchdog may count as a fence device
 

@@ -4,10 +4,12 @@ replies that small scripts expect.
 It does no I/O. It has a separate lock table, in which the owner is a client's address or configured name and all leases
 have the same length.
 
-It differs from the lock service's main interface in these ways. There is no fencing token, so an owner may also update
-an expired lease as long as no other client has taken it, and gets no extension while the recorded state is in doubt. A
-client that takes over an expired lease is informed of that. The interface never acts as a cluster's tie-breaker,
-because it has no epoch by which to refuse an outdated partition.
+It differs from the lock service's main interface in these ways:
+- There is no fencing token. So an owner may also update an expired lease, as long as no other client has taken it.
+- An owner gets no extension while the recorded state is in doubt (it may be outdated).
+- A client that takes over an expired lease is informed of that.
+- The interface never acts as a cluster's tie-breaker. It has no epoch (a version number of the cluster's state) by
+  which to refuse an outdated partition.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ class PlainAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
 OK = PlainAnswer(status=200, text="ok")
 UPDATED = PlainAnswer(status=200, text="ok,update")
-GRABBED = PlainAnswer(status=200, text="ok,grab lock")
+GRABBED = PlainAnswer(status=200, text="ok,grab lock")  # the client has taken over an expired lease
 UNLOCKED = PlainAnswer(status=200, text="ok,unlock")
 HELD_BY_OTHER = PlainAnswer(status=403, text="lock is hold by other")
 NOT_HELD = PlainAnswer(status=403, text="lock is not held")
@@ -61,6 +63,7 @@ def _decide_plain(
         return UPDATED, grant_lease(lock, request, context, new_token=False)
     if operation is PlainOperation.UPDATE:
         return (HELD_BY_OTHER if is_recorded else NOT_HELD), lock
+    # `settled_at` is the end of the wait after a restart, before which no new lease is granted
     if lock.is_leased(context.now) or context.now < context.settled_at:
         return HELD_BY_OTHER, lock
     return (GRABBED if is_recorded else OK), grant_lease(lock, request, context, new_token=True)

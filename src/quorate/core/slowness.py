@@ -1,8 +1,16 @@
 """Explains in one message what a slow resource operation is waiting for.
 
 The input is a `WaitSample`: the states, system calls and sockets of the operation's processes, which its node sampled
-several times over a short window. A process's `states` has one letter per sample, as in /proc (R, S, D, T).
-`diagnose_wait` applies the rules in this module and returns None if none of them fits.
+several times over a short window. `diagnose_wait` applies the rules in this module and returns None if none of them
+fits.
+
+These fields of a `ProcessSample` are used throughout:
+- `states`: one letter per sample, as in /proc (R, S, D, T), or "-" if the process did not exist at that time.
+- `part`: what the process belongs to: the "operation" (the agent), the "service" that it manages, or "other".
+- `call`: the system call that the process was in for the whole window, or "".
+- `sleeps_s`: the duration of the sleep that it requested.
+
+Each cause has a code, such as "disk-silent", which is the key of its text in `model/words/english/slowness`.
 """
 
 from __future__ import annotations
@@ -169,9 +177,9 @@ class _WaitAnalyzer:
             not process.states.endswith("S") or process.states.count("S") < len(process.states) - 1
         ):  # A client wakes up occasionally.
             return None
-        if process.has_waiting_title:
+        if process.has_waiting_title:  # Its command line says that it waits for a lock, as with PostgreSQL.
             return WaitCause.of("database-lock", process)
-        if process.is_lock:
+        if process.is_lock:  # It waits for a file lock.
             holders = tuple(_format_named_process(holder) for holder in process.holders)
             return WaitCause.of(
                 "lock" if holders else "lock-of-unknown", process, process.file, file=process.file, holders=holders
@@ -181,7 +189,7 @@ class _WaitAnalyzer:
         return _sleeping_file_cause(process) or remote_peer_cause(process)
 
     def _awaited_processes(self, process: ProcessSample) -> Iterator[ProcessSample]:
-        """Yield the processes that this one waits for: those in its `ends`, or else its children."""
+        """Yield the processes that this one waits for: those in its `awaited_pids`, or else its children."""
         if process.awaited_pids:
             yield from (self._by_pid[pid] for pid in process.awaited_pids if pid in self._by_pid)
         elif process.call in (*_WAIT_CALLS, *_SPAWN_CALLS):
@@ -462,6 +470,7 @@ def _format_peers(sockets: Sequence[Socket]) -> str:
 # this one cannot.
 
 ANSWERED_MS = 5_000  # The service must have answered a client within this time.
+# With `on-slow=tell`, a monitor of a merely slow service is only reported.
 ON_SLOW_OPTION, REPORT_ONLY = "on-slow", "tell"
 _SLOW_CODES = frozenset(
     {

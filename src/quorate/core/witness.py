@@ -1,22 +1,28 @@
 """The witness's decisions for one cluster: which partition continues, and which nodes are powered off.
 
 The witness is a tie-breaker service outside the cluster (`quorate.arbiter_servers.witness`). This module is pure logic.
-The *grant*, the permission to continue, is a lock in `core/locks`. All that the witness knows about the cluster is what
-the nodes report, which partitions (`Partition`) contend, and which nodes are to be powered off.
+All that the witness knows about the cluster is what the nodes report, which partitions (`Partition`) contend, and which
+nodes are to be powered off.
+
+Terms:
+- grant: the permission for a partition to continue. It is a lock in `core/locks`, which expires unless it is extended.
+- holder: a partition's DC, which asks for the grant on behalf of the partition.
+- contest: the choice among the partitions that ask for the grant while nobody holds it.
 
 Rules:
-
 * A contest begins when the first partition asks while nobody holds the grant. It ends when every reporting node belongs
 to a partition that has asked, or after `settle_ns`. Then only the best partition (`rank_partitions`) may take the
 grant, for another `settle_ns`. The witness does not wait longer for a better partition that reports but does not ask.
-* A losing node is powered off when the grant is given or extended to a partition without it. This applies to a node
-that reported during its current boot that it was in the cluster (with other nodes, or running resources), and that did
-not leave cleanly. A node that never reported is left alone, because nothing is known about it. A node that recently
-reported being with the holder, and did not contend, may be joining that partition, and gets until the next extension. A
-node is powered off once per boot; a failed attempt is retried while that partition holds the grant.
-* A node may ask for another to be powered off if its partition holds the grant. While nobody holds it, the witness must
-be past its start-up wait, and the node's partition must either contain the target (a misbehaving member) or be more
-than half of the cluster. So if two partitions try to fence each other, one is refused.
+* A losing node is powered off when the grant is given or extended to a partition without it. This applies only if the
+node has reported during its current boot that it was in the cluster (with other nodes, or running resources), and has
+not left cleanly since. A node that never reported is left alone, because nothing is known about it.
+* A node that recently reported being with the holder, and did not contend, may be joining that partition. It is spared
+until the next extension of the grant.
+* A node is powered off once per boot. A failed attempt is retried while the same partition holds the grant.
+* A node may ask for another node to be powered off if its own partition holds the grant. While nobody holds the grant,
+two conditions apply: the witness must be past its start-up wait, and the requester's partition must either contain the
+target (a misbehaving member) or be more than half of the cluster. So if two partitions try to fence each other, one is
+refused.
 * A target that was just powered off, and has not been heard from since, is not powered off again.
 """
 

@@ -200,6 +200,7 @@ class IpcServer:
         self._group = ClientGroupWatcher(path, group_id(CLIENT_GROUP))
         self._loop = asyncio.get_running_loop()
         self._callers = CallerCache(self._loop)
+        # timeouts of half-sent requests: `heard` updates one, `gone` removes it, `late` lists the expired ones
         self._deadlines = Deadlines()
         self._request_budget: MemoryBudget[IpcClient] = MemoryBudget(
             _ROOT_REQUEST_BYTES_MAX, _NON_ROOT_REQUEST_BYTES_MAX
@@ -207,6 +208,7 @@ class IpcServer:
         self._reply_budget: MemoryBudget[IpcClient] = MemoryBudget(
             _CONNECTIONS_MAX * _PENDING_BYTES_MAX,
             _NON_ROOT_REPLY_BYTES_MAX,
+            # the same function for the arguments `amount` and `eviction_key`
             *2 * (lambda client: client.writer.pending,),
         )
         self._path, self._listener = path, listen_for_group(path, backlog=128)

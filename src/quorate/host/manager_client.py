@@ -53,7 +53,7 @@ async def ask_raw(path: Path, request: protocol.Request, max_bytes: int = protoc
 
 
 async def next_answer(reader: StreamReader) -> protocol.Answer:
-    """Read the next answer from the stream of `open_answer_stream`. Raises OSError, EOFError, ValueError."""
+    """Read the next answer from the stream of `answers_to`. Raises OSError, EOFError, ValueError."""
     return protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX))
 
 

@@ -55,9 +55,9 @@ def fill(run_dir: Path) -> None:
 def write(path: Path, data: bytes, mode: int, *, recycles: bool = False, run: Path | None = None) -> None:
     """Replace a file in the run directory atomically, using a spare file if there is no room. Raises OSError.
 
-    With `recycle`, the replaced file becomes a spare file, so that frequent writes do not use up the reserve. No other
-    process may have such a file open or mapped. `run_dir` is the run directory, for a file that is outside it but on
-    the same file system.
+    With `recycles`, the replaced file becomes a spare file, so that frequent writes do not use up the reserve. No other
+    process may have such a file open or mapped. `run` is the run directory, for a file that is outside it but on the
+    same file system.
     """
     path_in_run = path if run is None else run / path.name
     try:

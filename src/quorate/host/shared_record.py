@@ -20,7 +20,8 @@ import msgspec
 from quorate.host import run_reserve
 from quorate.model.decoding import decoded
 
-# the largest value, the watchdog feeder's settings for 32 nodes and 8 arbiters, needs less than 3,000
+# The largest value is the settings of the process that feeds the watchdog. With 32 nodes and 8 arbiters (external
+# tie-breakers), it needs less than 3,000 bytes.
 SLOT_BYTES = 8192
 _HEADER = struct.Struct("=IQI")  # checksum of all that follows, sequence number, length
 _CHECKSUM_BYTES = 4
@@ -45,6 +46,7 @@ class RecordWriter:
     """The writer's end. The constructor raises OSError."""
 
     def __init__(self, path: Path) -> None:
+        # If /run is full, `with_room` deletes a spare file that was reserved for this case, and retries.
         descriptor = run_reserve.with_room(
             path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         )

@@ -12,9 +12,9 @@ from contextlib import contextmanager
 
 from . import realtime
 
-# Tells a spare to begin. The spare must be started with `WAIT_OPTION` and with this signal blocked.
+# Tells a spare to begin. The spare must be started with the option `WAIT` and with this signal blocked.
 START_SIGNAL = signal.SIGUSR1
-WAIT = "--wait"
+WAIT = "--wait"  # The command-line option that starts a process as a spare.
 _READY_NAME = "quorate-ready"  # The name of a waiting spare in the process list.
 
 
@@ -31,6 +31,7 @@ def show_as_ready() -> Iterator[None]:
 
 
 def wait_for_go() -> None:
+    """Show this process as a ready spare, and block until `START_SIGNAL` arrives."""
     with show_as_ready():
         signal.sigwait({START_SIGNAL})
     signal.pthread_sigmask(signal.SIG_UNBLOCK, {START_SIGNAL})

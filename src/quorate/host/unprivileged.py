@@ -22,8 +22,9 @@ from quorate.model.confinement import Need
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
 
-# Fallback IDs that no distribution assigns. `nobody` is not used, because its other programs could read this process's
-# data.
+# Fallback IDs that no distribution assigns, by user name. The users are those of the web console (CONSOLE), the
+# receiver of operators' answers to alerts (ANSWERS), and the etcd gateway (ETCD). `nobody` is not used, because its
+# other programs could read this process's data.
 _FALLBACK_IDS = {CONSOLE: range(65_520, 65_527), ANSWERS: range(65_527, 65_533), ETCD: range(65_513, 65_520)}
 _PR_SET_NO_NEW_PRIVS = 38
 _STANDARD_ERROR = 2
@@ -92,7 +93,8 @@ def drop_privileges(name: str, directory: Path | None = None) -> None:
 
 
 def confine(role: str, needs: Iterable[Need], log: Log) -> None:
-    """Enter the confinement (sandbox) of this role.
+    """Enter the confinement (the SELinux or AppArmor sandbox) of this role. `needs` are the paths that the process must
+    use.
 
     Call this after `drop_privileges`, so that the policy need not allow anything that requires root. The process must
     not start threads before this call.

@@ -1,9 +1,16 @@
 """`quorate demo`: start three nodes with a web server behind a virtual IP (floating IP), then kill the active node.
 
-The nodes run in a lab (`Laboratory`), which is a set of Linux namespaces on this machine with an emulated fence device.
-A stack installs and controls the cluster software in them, and an observer in each node records when it holds the
-address. The demo prints what happens. On success it ends with `outage: N.NN s (...)` and exit code 0; otherwise with
-the error and exit code 1.
+Terms:
+- lab (`Laboratory`): the nodes, which are Linux namespaces on this machine.
+- switch: the lab's emulated fence device. Each node is one of its plugs.
+- stack: the object that installs and controls the cluster software in the nodes.
+- observer: a process in each node that records the periods (`Holding`) in which the node holds the virtual IP
+  (`FLOATING`).
+- client: an HTTP client outside the nodes, which measures the outage.
+- step (`StoryStep`): one line of the printed timeline.
+
+The demo prints what happens. On success it ends with `outage: N.NN s (...)` and exit code 0; otherwise with the error
+and exit code 1.
 """
 
 from __future__ import annotations
@@ -151,6 +158,7 @@ def bring_up(stack: QuorateStack, lab: Laboratory) -> str:
     agent = "nginx" if server is None else "anything (Python's web server)"
     say(f"Configuring: power fencing, and a group of ocf:heartbeat:IPaddr2 and ocf:heartbeat:{agent}")
     stack.configure(lab, NODES[0], web(NODES, server))
+    # Wait until the fence device and the web resources are running.
     stack.runs(lab, NODES[0], ["power", *WEB_RESOURCES])
     lab.client_start(FLOATING, every_ms=5)
     answer = lab.await_answer(boottime_ns(), 15).answer
@@ -275,21 +283,26 @@ def missing() -> str | None:
 
 
 def show(engine: str, keep: bool, console: bool = False) -> int:
-    """Run the demonstration and return the exit code. With `console`, also start the console of a cluster that is kept."""
+    """Run the demonstration and return the exit code.
+
+    With `keep`, the cluster is left running afterwards. With `console`, its web console is started too.
+    """
     if engine not in STACKS:
         say(f"The engine {engine} is not known; use one of {', '.join(sorted(STACKS))}.")
         return 1
     stack = STACKS[engine]()
     lab: Laboratory | None = None
     try:
+        # Each of these returns a message if something is missing on this machine.
         if problem := needs() or stack.missing() or missing():
             raise DemoError(problem)
         files = web_server_files() if has_nginx() else plain_server_files()
+        # With `as_real`, the nodes get the settings that `quorate init` would write, a system log and a systemctl.
         plan = stack.plan(NODES, observe=[FLOATING], files=files, as_real=keep)
         if console:
             text, mode = plan.files[SETTINGS]
             plan.files[SETTINGS] = f'{text}[console]\nlisten = "127.0.0.1:{CONSOLE_PORT}"\n', mode
-        if keep and NAME in left_up():
+        if keep and NAME in left_up():  # `left_up` returns the names of the labs that were left running.
             Laboratory.named(NAME).close()  # Left over from an earlier demonstration.
         lab = Laboratory(plan, detached=keep, name=NAME if keep else None)
         summary = strike(stack, lab, bring_up(stack, lab))
@@ -297,6 +310,7 @@ def show(engine: str, keep: bool, console: bool = False) -> int:
         if lab is not None:
             explain_failure(stack, lab)
         if lab is not None and keep:
+            # `typed` returns how the user must type the command `quorate`.
             say(f"The cluster is left up. End it with: {typed()} lab down --name {NAME}")
         say(f"demo failed: {error}")
         return 1

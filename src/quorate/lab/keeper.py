@@ -49,7 +49,8 @@ class PowerSwitch:
         self._modes: dict[str, str] = {}
         self._servers: list[asyncio.Server] = []
         self._restarts: set[asyncio.Task[None]] = set()
-        self._request_counts: Counter[str] = Counter()  # A later request for a machine supersedes an earlier one.
+        # The number of power requests for each machine. A later request supersedes an earlier one.
+        self._request_counts: Counter[str] = Counter()
         self.unreachable: set[str] = set()  # The nodes that cannot reach the device.
         # Machines that the device cannot start: it switches on, but no power arrives.
         self.unplugged: set[str] = set()
@@ -206,17 +207,20 @@ class Keeper:
             self.machines[node] = Machine(plan, node, directory, devices, self.on_node_ended)
         if plan.direct:
             first, second = self.machines.values()  # Direct cables imply exactly two nodes.
+            # `faces` is the machine at the other end of the direct cables.
             first.faces, second.faces = second, first
         self.switch = PowerSwitch(self.machines, plan.switch_delay_s, plan.boot_s, self.log)
-        self.client: IsolatedProcess | None = None
+        self.client: IsolatedProcess | None = None  # The external HTTP client, while it runs.
         self.stopped = asyncio.Event()
         # It stays open for the life of the process.
         self._events = open(f"{directory}/events.log", "a", buffering=1)  # noqa: SIM115
 
     def log(self, event: str, **fields: object) -> None:
+        """Append an event to events.log. Its time "t" is in nanoseconds of CLOCK_BOOTTIME."""
         self._events.write(json.dumps({"t": kernel.boottime_ns(), "event": event, **fields}) + "\n")
 
     def on_node_ended(self, node: str) -> None:
+        """Handle a node that has self-fenced, or that its watchdog has reset."""
         machine = self.machines[node]
         self.log("ended", node=node, by="watchdog" if machine.was_reset else node)
         if self.plan.reboots:
@@ -224,7 +228,7 @@ class Keeper:
 
     async def run(self) -> None:
         if self.plan.watchdog:
-            be_punctual()
+            be_punctual()  # Switch to real-time priority, because the nodes' watchdogs run in this process.
         loop = asyncio.get_running_loop()
         for signal_number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(signal_number, self.stopped.set)
@@ -267,6 +271,7 @@ class Keeper:
             await writer.drain()
 
     async def do_power(self, node: str, on: bool, unplugged: bool = False) -> None:
+        """Switch a node on or off by hand. With `unplugged`, the fence device cannot start it again."""
         machine = self.machines[node]
         (self.switch.unplugged.add if unplugged else self.switch.unplugged.discard)(node)
         if on and machine.runs:
@@ -281,11 +286,11 @@ class Keeper:
             "nodes": {
                 name: {
                     "on": machine.is_on,
-                    "runs": machine.runs,
+                    "runs": machine.runs,  # It is on, and has not self-fenced or been reset.
                     "pid": machine.process.host_pid if machine.process else 0,
                     "boot_id": machine.boot_id,
                     "boots": machine.boots,
-                    "cut": sorted(machine.cut),
+                    "cut": sorted(machine.cut),  # The networks whose cable is unplugged.
                 }
                 for name, machine in self.machines.items()
             },
@@ -328,6 +333,7 @@ class Keeper:
         await self.execute("nft", "; ".join(rules))
 
     def _port(self, name: str, network: str) -> str:
+        """Return the name of the bridge port of a node, or of the client, on a network."""
         return CLIENT if name == CLIENT else f"v{self.machines[name].number}-{self.plan.networks.index(network)}"
 
     async def do_pause(self, node: str, paused: bool) -> None:
@@ -351,9 +357,11 @@ class Keeper:
         next(modem for modem in self.cables if modem.name == name).connected = connected
 
     async def do_switch(self, plug: str | None, mode: str) -> None:
+        """Set the mode of the fence device (see `MODES`), for one plug or for all."""
         self.switch.set_mode(plug, mode)
 
     async def do_switch_reach(self, node: str, reachable: bool) -> None:
+        """Make the fence device reachable or unreachable for one node."""
         self.log("switch-reach", node=node, reachable=reachable)
         (self.switch.unreachable.discard if reachable else self.switch.unreachable.add)(node)
 

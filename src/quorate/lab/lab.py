@@ -1,10 +1,14 @@
 """The client API of the lab (a test cluster in namespaces): start one, inject faults, run commands in nodes and read
 its records.
 
-Commands go to the lab's supervisor process (the keeper, in `keeper`). A `Plan` describes the nodes and networks. The
-"switch" is the lab's emulated fence device, with one plug per node, and the "client" is an external HTTP client that
-measures outages.
+Terms:
+- keeper: the lab's supervisor process (module `keeper`), to which all commands go.
+- plan (`Plan`): the description of the nodes and networks.
+- switch: the lab's emulated fence device, with one plug per node.
+- client: an external HTTP client that measures outages.
+- detached: a lab that keeps running after the process that started it has exited.
 
+Example:
     with Laboratory(Plan(nodes=("n1", "n2"))) as lab:
         lab.power_on("n1", "n2")
         lab.run("n1", ["ping", "-c1", "n2"])
@@ -303,6 +307,7 @@ class Laboratory:
         self.order("link", node=node, networks=list(networks or self.plan.networks), up=True)
 
     def cut_one_way(self, source: str, network: str) -> None:
+        """Drop what `source` sends on `network`. It still receives from the other nodes."""
         self.order("one_way", source=source, network=network, blocked=True)
 
     def heal_one_way(self, source: str, network: str) -> None:
@@ -326,6 +331,7 @@ class Laboratory:
         self.order("pause", node=node, paused=False)
 
     def cut_cable(self, name: str) -> None:
+        """Disconnect the serial cable with this name."""
         self.order("cable", name=name, connected=False)
 
     def heal_cable(self, name: str) -> None:
@@ -404,6 +410,7 @@ class Laboratory:
         return sorted(pids)
 
     def signal(self, node: str, number: signal.Signals, *words: str) -> list[int]:
+        """Send a signal to the node's processes whose command line contains all `words`, and return their host PIDs."""
         pids = self.pids(node, *words)
         if not pids:
             raise LaboratoryError(f"{node}: no process {' '.join(words)}")
@@ -480,6 +487,7 @@ class Laboratory:
             time.sleep(0.02)
 
     def outage(self, since: int) -> Outage | None:
+        """Return the longest gap between the client's successful requests that ends after `since`, or None."""
         return longest_outage(self.requests(), since)
 
     def events(self) -> list[dict[str, Any]]:

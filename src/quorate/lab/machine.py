@@ -201,6 +201,8 @@ class Machine:
         handles = {"power": f"{self.directory}/power", "observations": f"{self.directory}/observations"}
         handles |= {f"device{i}": source for i, source in enumerate(self.devices.values())}
         return {
+            # The keys are described in `Plan`. "handles" are host paths that `node_init` opens before its mounts hide
+            # them, and "ip" holds the commands for `ip -batch`.
             "node": self.name,
             "boot_id": self.boot_id,
             "state": self.directory,

@@ -75,10 +75,11 @@ def main() -> int:
 def build_world(spec: dict[str, Any]) -> None:
     """Mount the node's file systems, and set its boot id, host name and environment."""
     kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
+    # Open the host's paths that the node needs, before the mounts below hide them.
     open_paths = [(path, os.open(path, os.O_PATH | os.O_CLOEXEC)) for path in spec["keep_paths"]]
     open_files = {name: os.open(path, os.O_PATH | os.O_CLOEXEC) for name, path in spec["handles"].items()}
     state = spec["state"]
-    if spec["is_guarded"]:
+    if spec["is_guarded"]:  # A guarded node can write only to its own disk, not to the host's files.
         kernel.set_writable("/", False)
     for mount_point, directory in (("/etc", "etc"), ("/var/lib", "lib"), ("/var/log", "log")):
         kernel.bind(f"{state}/{directory}", mount_point)
@@ -93,6 +94,7 @@ def build_world(spec: dict[str, Any]) -> None:
     mount_sbin(spec["sbin"])
     mount_dev(spec["devices"], open_files)
     os.makedirs("/run/laboratory")
+    # the socket of the lab's fence device, and the log in which `observer.py` records the node's addresses
     for name in ("power", "observations"):
         target = f"/run/laboratory/{name}"
         os.close(os.open(target, os.O_CREAT | os.O_WRONLY))

@@ -22,7 +22,8 @@ import sys
 import tempfile
 from collections.abc import Iterable, Iterator
 
-MAPPING = ("--user", "--map-root-user", "--map-auto")  # Also maps the nodes' other users, from /etc/subuid.
+# The options of `unshare`. They also map the nodes' other users, from /etc/subuid.
+MAPPING = ("--user", "--map-root-user", "--map-auto")
 # In the namespace the host's directories appear to belong to nobody, so this variable passes their owners in.
 OWNERS = "QUORATE_LABORATORY_OWNERS"
 OWNED = (
@@ -35,7 +36,7 @@ OWNED = (
 # Each file, with the usermod option that extends it.
 RANGES = {"/etc/subuid": "--add-subuids", "/etc/subgid": "--add-subgids"}
 _FIRST_ID, _RANGE_SIZE = 100_000, 65_536  # As useradd allocates them.
-AS_ROOT = "Type the same as root (sudo)."
+AS_ROOT = "Type the same as root (sudo)."  # The advice at the end of each error message.
 
 
 def enter(controls: Iterable[str]) -> str | None:

@@ -75,7 +75,12 @@ def longest_outage(requests: Sequence[Request], since: int, until: int | None = 
 
 
 def holdings(node: str, observations: str, address: str, power_offs: Iterable[int]) -> list[Holding]:
-    """Return the periods in which `node` held `address`. A confirmed power-off ends a period that no event has ended."""
+    """Return the periods in which `node` held `address`.
+
+    `observations` is the log of the node's observer (`observer.py`), with lines `TIME EVENT ADDRESS`. The events `up`
+    and `seen` begin a period; `down`, `gone` and `boot` end it. A confirmed power-off, at one of the times in
+    `power_offs`, ends a period that no event has ended.
+    """
     # (time, whether the address is held from then on)
     transitions: list[tuple[int, bool]] = [(at, False) for at in power_offs]
     for line in observations.splitlines():

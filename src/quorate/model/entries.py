@@ -1,11 +1,24 @@
 """The messages that the managers (the resource management daemons) of a cluster exchange in the agreed order, including
 the entries of the replicated log.
 
-*Synchronisation* messages (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Fragment`) establish a common starting
-state for each view (one agreed membership), and report each member's progress. *Entries* change the replicated state:
-every member applies them in the agreed order, with the same outcome. An entry is committed by the rule in
-`core/replication`, and side effects (running an agent, fencing) happen only then. An *arbiter* is an external
-tie-breaker that gives its grant to one partition.
+Terms:
+- view: one agreed membership. The engine (the membership and messaging layer) establishes it.
+- epoch: a number that each view gets, like a Raft term. A node *promises* an epoch by writing it to disk before it
+  answers.
+- lineage: the last epoch that counts when configurations are compared (see `Position`).
+- rule version: the version of the rules by which entries are applied. A newer rule is used only if all members support
+  it.
+- self-fencing promise: a node's commitment to reset itself within a given time when it is cut off. It is unrelated to
+  promising an epoch.
+- arbiter: an external tie-breaker that gives its grant to one partition.
+- agreed settings: the parts of quorate.toml that all nodes share. They have an epoch of their own.
+- fork: a saved configuration that has diverged from the cluster's.
+- `Said`: a localized message (a `Sentence`: a code with fields) or plain text.
+
+*Synchronisation* messages (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Part`) establish a common starting state
+for each view, and report each member's progress. *Entries* change the replicated state: every member applies them in
+the agreed order, with the same outcome. An entry is committed by the rule in `core/replication`, and side effects
+(running an agent, fencing) happen only then.
 
 All are msgspec values with short tags, and `encode` and `decode` are the only codec. Entries use node names instead of
 numbers, because the CIB does. A time that ends up in the status section (for display and failure-timeout) is in
@@ -32,54 +45,61 @@ MAJORITY_STEP = (
 
 
 class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
-    """The progress of a replica. Positions compare lexicographically, and at a merge the greatest decides the
-    configuration.
+    """The progress of a replica. Positions compare lexicographically. When partitions merge, the replica with the
+    greatest position supplies the configuration.
 
-    An epoch that only a minority has promised never counts. Whatever the remaining nodes did since the last majority,
-    the next majority's lineage is greater, even if it forms without them.
+    An epoch does not count merely because a minority has promised it. Nodes without a majority may go on changing the
+    configuration, but their epochs stay below the next multiple of `MAJORITY_STEP`. So the next majority's lineage is
+    greater than theirs, even if it forms without them.
     """
 
-    # The highest epoch whose starting state is known to be durable on a majority of the voters, or in which all
-    # remaining nodes changed the configuration while the absent ones were known to be stopped.
+    # The highest epoch for which one of two things holds. Either its starting state is known to be durable on a
+    # majority of the voters. Or all remaining nodes changed the configuration in it, while the absent nodes were known
+    # to be stopped.
     lineage: int
     index: int  # The number of configuration entries applied in that lineage.
 
 
-# The versions of the log's rules. Each constant is the version that introduced a behaviour. The first added remote
-# nodes and the adaptive token timeout.
+# The rule versions. Each constant is the version that introduced the behaviour in its comment, so several can have the
+# same value. Version 1 added remote nodes and the adaptive token timeout.
 REMOTE_NODES = 1
 HANDOVERS = 2  # A node's history stays valid when `quorate reload` replaces its manager.
 TRUE_HISTORIES = (
-    # What a partitioned host did on its remote nodes is probed, and a cancelled monitor is not shown as pending.
+    # When a node returns from another partition, the remote nodes that it was connected to are probed again. A
+    # cancelled monitor is not shown as pending.
     3
 )
 # Resources are probed on a node that was believed to be powered off and returns without a reboot.
 RETURNS_ALIVE = 4
 AWAITED_REMOTES = 5  # A remote node that has left is not connected until it answers again.
 REFUTED_FENCINGS = (
-    # A device is remembered if it declared a node off that returns alive, and a node that leaves holds no resource
-    # merely because of a pending probe.
+    # If a fence device declared a node off and that node returns alive, this is remembered against the device. Also, a
+    # pending probe alone no longer means that a resource may run on a node that leaves.
     6
 )
 ORDERS_END = 7  # A fencing that is in flight when its target boots runs to completion.
-# If an agent has only failed since the node booted, its resource is not assumed to run there.
+# If a resource's agent has done nothing but fail on a node since its boot, the resource is not assumed to run there.
 UNSEEN_FAILURES = 7
 MEASURED_FENCINGS = 7  # The state records how long a fence device took.
-# The history records how often an agent that only fails was retried, and when by the DC's clock.
+# For such an agent, the history records how often it was retried, and when by the DC's clock.
 COUNTED_QUESTIONS = 8
 # The state records, with its message code, why an action failed and why a node is or is not fenced.
 LOCALIZED_REASONS = 8
 # A probe that began before a migration to its node does not show whether the resource has arrived.
 OUTDATED_PROBES = 8
-WON_KEYS = 8  # Keys that a node has won in the store count like services when two partitions may both fence.
+# When two partitions may both fence, the leader keys that programs hold in a node's key-value store (as Patroni does)
+# count like services in deciding which fences first.
+WON_KEYS = 8
 # For drills (planned failover tests), the peer RPC service answers whether its node could start a service.
 DRILLS = 8
-# A rolling update is stored in an internal property set, and the scheduler knows its marks.
+# A rolling update is stored in an internal property set, and the scheduler obeys it: it drains the node that is being
+# updated.
 UPDATES = 8
 BUNDLES = 8  # The containers of bundles are guest nodes, and run their primitive.
 FORMER_NAMES = 9  # A node that joins under the name that it had before a rename brings no history.
 PROMISES = (
-    # Nodes state self-fencing promises, and an absent node counts as stopped for only one holder of an arbiter's grant.
+    # Nodes state self-fencing promises. An absent node that is known to be stopped counts as lost again once it may
+    # have had an arbiter's grant (`ArbiterGrant.unsettles`).
     10
 )
 MEMBERS_PRIVACY = (
@@ -126,15 +146,16 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     settings_epoch: int = -1
     identity: str = ""  # The identity of the cluster to which those settings belong.
     file: bytes = b""  # The settings in its own file, if they differ (`model.settings.agreed`, JSON).
-    # The voters according to the settings, as (votes by node, majority). There is more than one entry during a change.
-    # If every member sends this, it replaces `votes`, `voters` and `majority`.
+    # The voters according to the settings, as (votes by node, majority). During a settings change there is more than
+    # one entry, as in Raft's joint consensus. If every member sends this, it replaces `votes`, `voters` and `majority`.
     electorates: tuple[tuple[dict[str, int], int], ...] = ()
-    # How this member counts votes, as (node, description), and, while nothing is agreed, how other nodes that it has
-    # met do (`core/quorum/agreement`).
+    # How nodes count votes, as (node, description). It has an entry for this member. While no settings are agreed, it
+    # also has entries for the other nodes that this member has met (`core/quorum/agreement`).
     counts: tuple[tuple[str, str], ...] = ()
     rules: int = 0  # The newest rule version that it supports (`RULES`); 0 from a release that knows none.
-    # If its configuration has remote nodes, the boot IDs of itself and of all nodes that it knows as members or as
-    # lost.
+    # Sent only if its configuration has remote nodes: the boot IDs of itself and of all nodes that it knows as members
+    # or as lost. A node whose release is too old for remote nodes is not excluded from the view if its boot ID is
+    # listed here.
     admits: tuple[str, ...] = ()
     # From a new manager: the resources that may run on its node, according to what the previous manager left behind.
     active: tuple[str, ...] = ()
@@ -262,7 +283,8 @@ class AttributeUpdate(msgspec.Struct, frozen=True, kw_only=True, tag="attribute"
     user: str = ""
 
 
-# A `meta` key of a probe: the configuration has changed since the history was cleared.
+# A `meta` key of a probe. It says that the configuration has changed since the resource's history was cleared. The
+# resource then still runs with the parameters of its start, and not with those of the probe.
 AS_STARTED = "as_started"
 
 
@@ -374,8 +396,8 @@ class HistoryCleared(msgspec.Struct, frozen=True, kw_only=True, tag="clear"):
     operation: str | None = None
     interval_ms: int | None = None
     failures_only: bool = False
-    failcounts: bool = True
-    history: bool = True
+    failcounts: bool = True  # Clear the fail counts.
+    history: bool = True  # Clear the operation history.
     # Clear the finished entries of the fencing history instead (stonith_admin --history --cleanup).
     fences: bool = False
     # Match only this ID. Otherwise a clone's plain name also matches its numbered instances.
@@ -476,7 +498,7 @@ class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
     holder: str = ""  # The holder of the grant or, for a veto arbiter, the node that asked.
     detail: str = ""
     lineage: int = 0  # The lineage that the arbiter has recorded with this grant.
-    # Absent nodes that may have had the grant since they were known to be stopped. They count as lost again.
+    # Absent nodes that were known to be stopped, but may have had the grant since then. They count as lost again.
     unsettles: tuple[str, ...] = ()
 
     @property
@@ -504,13 +526,15 @@ class PromisesStored(msgspec.Struct, frozen=True, kw_only=True, tag="promises-st
 
 
 class LineageOpened(msgspec.Struct, frozen=True, kw_only=True, tag="lineage"):
-    """Begins the lineage of a view without a majority of the nodes, as its first change would, so that an arbiter can
-    record it.
+    """Begins a new lineage in a view that has no majority of the nodes, so that an arbiter can record that lineage.
+
+    Without this entry, such a view begins its lineage only with its first configuration change.
     """
 
 
 class TakeoverWord(msgspec.Struct, frozen=True, kw_only=True, tag="word"):
-    """An operator's decision about a lost node, made once for this boot of the node.
+    """An operator's decision (`word`) about the failover of a lost node's services, made once for this boot of the
+    node.
 
     It allows the failover now, or forbids it, regardless of any delays or operators that were being waited for.
     """
@@ -656,10 +680,11 @@ Message = Union[
 
 
 def is_view_bound(entry: Entry) -> bool:
-    """Return whether an entry was decided from the current view, and so becomes void with that view even if it has not
-    been sent.
+    """Return whether an entry was decided from the current view. Such an entry becomes void when that view ends, even
+    if it has not been sent yet.
 
-    This includes forced changes: one that was requested with quorum must not create a fork in the next view.
+    This includes forced changes. A forced change that was requested with quorum must not be applied in the next view,
+    where it could create a fork.
     """
     return isinstance(entry, _VIEW_BOUND_TYPES) or (isinstance(entry, Change) and entry.forced)
 

@@ -1,9 +1,12 @@
 """Parse the kernel's list of disk-backed mounts, and detect file systems that an error has made read-only.
 
-An administrator's `mount -o remount,ro` makes the mount and its file system read-only, and leaves other mounts of that
-file system unchanged. After a disk error, only the file system is read-only, and the mounts still say `rw`. A mount may
-also be read-only for a reason of its own, as that of a snapshot is. One sample cannot always distinguish this from an
-administrator's remount, but two can.
+A mount and its file system each have a read-only flag. There are three cases to tell apart:
+- An administrator's `mount -o remount,ro` sets both flags, and leaves other mounts of that file system unchanged.
+- After a disk error, only the file system is read-only, and the mounts still say `rw`.
+- A mount may be read-only for a reason of its own, as that of a snapshot is. It is then called *independently*
+  read-only.
+
+One sample of the list cannot always distinguish the last case from an administrator's remount, but two can.
 
 Source: proc_pid_mountinfo(5); fs/ext4/super.c and fs/btrfs/super.c of Linux, for what they show after an error.
 """
@@ -29,7 +32,9 @@ class Mount(msgspec.Struct, frozen=True, kw_only=True):
     fs_type: str
     source: str
     has_failed: bool  # An error has made its file system read-only.
-    is_independently_read_only: bool  # The mount was read-only before its file system was, or was mounted after that.
+    # The mount became read-only before its file system did, or it was mounted when the file system was already
+    # read-only.
+    is_independently_read_only: bool
 
 
 def disk_mounts(mountinfo: str, previous_mounts: Iterable[Mount] = ()) -> Iterator[Mount]:
@@ -113,6 +118,7 @@ def _has_failed(mounts: Sequence[_MountinfoLine], independent_ids: Container[str
         return True
     if not any("ro" in mount.super_options for mount in mounts):
         return False
+    # Field 3 is the directory of the file system that is mounted.
     writable_roots = {mount.fields[3] for mount in mounts if not mount.is_read_only}
     read_only_roots = {
         mount.fields[3] for mount in mounts if mount.is_read_only and mount.mount_id not in independent_ids

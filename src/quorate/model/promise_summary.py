@@ -1,7 +1,7 @@
 """Summarizes the self-fencing promises of all nodes, for the status, `quorate doctor` and `quorate prove`.
 
-A promise is a node's guarantee that it runs no service a stated time after it loses contact with the majority (see
-`model.promises`).
+A promise is a node's guarantee that it runs no service a stated time (`off_ms`) after it loses contact with the
+majority (see `model.promises`).
 """
 
 from __future__ import annotations
@@ -14,8 +14,10 @@ from quorate.model.sentences import Sentence, say
 
 
 def summarize_promises(promises: Sequence[NodePromise]) -> tuple[Sentence, ...]:
-    """Return one message for each distinct promise. If any node makes a promise, the last message adds that a pause is
-    not covered.
+    """Return one message for each distinct promise.
+
+    If any node makes a promise, the last message adds that promises do not cover a node that is paused, such as a
+    suspended virtual machine.
     """
     groups: list[tuple[Sentence, list[str]]] = []
     for entry in promises:

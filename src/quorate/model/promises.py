@@ -1,10 +1,14 @@
-"""A node's self-fencing promise, and the data that its engine (the membership layer), its manager (the main daemon) and
-its feeder share in order to keep it.
+"""A node's self-fencing promise, and the data that the node's processes share in order to keep it.
 
-A *renewal* is an answer from a majority of the votes: from the nodes of the view (the current membership), or from an
-arbiter (a third party, such as a quorum device). A node promises that it runs no service a stated time after its last
-renewal. The other nodes wait for that time before they fail its services over. The *feeder* is the process that feeds
-the watchdog and enforces the promise.
+Terms:
+- engine: the membership layer, which exchanges heartbeats with the other nodes.
+- manager: quorate's main daemon.
+- view: the current membership.
+- arbiter: a third party, such as a quorum device. It gives its votes to a node in the form of a *grant*.
+- renewal: an answer from a majority of the votes, which come from the nodes of the view or from an arbiter.
+- promise: a node's guarantee that it runs no service a stated time after its last renewal. The other nodes wait for
+  that time before they fail its services over.
+- feeder: the process that feeds the watchdog and enforces the promise.
 
 Source: docs/decisions/0500-self-fencing-promises.md.
 """
@@ -53,7 +57,7 @@ class Promise(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-NOTHING = Promise()
+NOTHING = Promise()  # the absence of a promise
 
 
 def strongest(first: Promise, second: Promise) -> Promise:
@@ -104,7 +108,8 @@ class PromiseRecord(msgspec.Struct, frozen=True, kw_only=True):
     """The last known promise of one node."""
 
     promise: Promise
-    # The epoch, the index in that view's log, and 1 if the promise is assumed. The highest version is the latest.
+    # The version consists of the epoch (the number of the view), the index in that view's log, and 1 if the promise is
+    # assumed. The highest version is the latest.
     version: tuple[int, int, int] = (
         0,
         0,
@@ -140,12 +145,14 @@ class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
 
     node_id: int
     owed: Promise  # the promise that the other nodes may rely on
-    # At least as strong as `binding`. The manager announces it once the feeder enforces it.
+    # The promise that the feeder is asked to enforce. It is at least as strong as `owed`. The manager announces it once
+    # the feeder enforces it.
     requested: Promise
     needs_watchdog: bool  # without a watchdog, `requested` would be of no use to the other nodes
     fresh_ms: int  # the watchdog is always fed for this long after a renewal
     is_serving: bool  # a service may be running here
-    found_at: int = 0  # when services were found that the cluster did not start under this promise; 0: none were
+    # when the node was found running services that the cluster did not start under this promise; 0: none were found
+    found_at: int = 0
     rules: tuple[VoteRule, ...] = ()  # There are two rules while the settings change.
     view: ViewId | None = None  # the manager's view, if the engine reports its own in `Renewals`
     # as in `Renewals`, if the manager receives the answers itself (Corosync)
@@ -154,7 +161,9 @@ class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FeederReport(msgspec.Struct, frozen=True, kw_only=True):
-    """What the feeder enforces. It can be weaker than requested if the watchdog is missing or cannot be that quick."""
+    """The promise that the feeder enforces. It can be weaker than the requested one, if the watchdog is missing or
+    cannot reset the node quickly enough.
+    """
 
     requested: Promise = NOTHING
     enforced: Promise = NOTHING

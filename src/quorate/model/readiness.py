@@ -33,6 +33,8 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
     services: tuple[str, ...]
     salt: bytes  # random, used only for the digests of this request
     # The (kind, name) of facts that another node found and this one did not. If there are any, only those are reported.
+    # Further facts to look up, by service: the (kind, name) of facts that another node found and this one did not. If
+    # there are any, only those are reported.
     also: dict[str, tuple[tuple[str, str], ...]] = {}
     with_agents: bool = True  # also run the agents' own checks
 
@@ -84,7 +86,7 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):
-    """The description of what to inspect on a node. `salt`, `extra_facts` and `with_agents` are as in `CouldStart`."""
+    """A description of what to inspect on a node. `salt`, `also` and `with_agents` are as in `CouldStart`."""
 
     node: str
     candidates: tuple[Candidate, ...]

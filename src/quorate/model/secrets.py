@@ -22,7 +22,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS
 
-MARK = "lrm://"
+MARK = "lrm://"  # stands in the CIB in place of a secret value
 ALTERED = "secrets.altered"  # message code: the value on a node differs from the one that was set
 SUPERSEDED = "secrets.superseded"  # message code: a node has not accepted a change
 VALUE_BYTES_MAX = 16 * 1024

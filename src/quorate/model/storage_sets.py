@@ -1,15 +1,15 @@
 """Reads the storage sets of a dual-controller storage cluster from the configuration.
 
-A storage set is a RAID on disks that both controllers see, together with everything on top of it. It is built from
-these resources:
-
+A controller is one of the two nodes. A storage set is a RAID on disks that both controllers see, together with
+everything on top of it. It is built from these resources:
 - `ocf:heartbeat:makeRAID` with `set=` is the set itself.
 - `ocf:heartbeat:makeRAID` with `controller=` claims the disks of a dead controller.
 - `ocf:quorate:VolumeFront` is a volume that both controllers export.
 - An NFS volume is a file system and its export, in one group.
 
-The set's location constraints give its home node and the ports that it needs. This module only reads the configuration
-as written. It does not evaluate rules, and only looks at the attributes that they test.
+The set's location constraints give its home (preferred) node and the network interfaces (ports) that it needs. This
+module only reads the configuration as written. It does not evaluate rules, and only looks at the attributes that they
+test.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from .values import score_or_zero
 Element = etree._Element
 # agent types
 RAID, VOLUME_FRONT, PORT, ETHMONITOR, MIRROR = "makeRAID", "VolumeFront", "NetworkPort", "ethmonitor", "drbd"
+# More agent types. `NFS_KEEPER` carries the NFS clients' open files and locks across a failover.
 MOUNT, NFS_EXPORT, NFS_KEEPER, ADDRESS = "Filesystem", "exportfs", "NfsClients", "IPaddr2"
 MOVE_PREFIX = "cli-"  # the id prefix of constraints from `crm resource move` and `ban`
 _PROVIDERS = {RAID: "heartbeat", VOLUME_FRONT: "quorate", PORT: "quorate", ETHMONITOR: "heartbeat"}

@@ -1,10 +1,16 @@
 """The data types of a rolling update of the nodes: the replicated run, and the reports of each node's updater
 (docs/update.md).
 
+Terms:
+- run: one update of the whole cluster.
+- turn: one node's part in a run.
+- step: a phase of a run (`UpdateStep`).
+- order: the instruction that a step gives the nodes, such as to download or install.
+- updater: the process on each node that executes the orders.
+
 `Updates` is replicated state: one line of JSON in a property set that the cluster owns (`model/cib/update_marks`). A
-*run* is one update of the whole cluster, and a *turn* is one node's part in it. Each step of a run gives the nodes an
-*order* (an instruction, such as to download or install). A node reports the `OrderResult` in a private attribute. The
-attribute is lost when the node leaves, and the updater then publishes it again from its own disk.
+node reports the `OrderResult` in a private attribute. The attribute is lost when the node leaves, and the updater then
+publishes it again from its own disk.
 """
 
 from __future__ import annotations
@@ -41,11 +47,11 @@ class UpdateStep(enum.Enum):
     DRAINING = "emptying"  # services move off the node
     INSTALLING = "installing"  # the node leaves, installs, reboots, and joins
     CHECKING = "checking"  # The node checks whether it could start the services.
-    RETURNING = "returning"
+    RETURNING = "returning"  # the node accepts services again
     WATCHING = "watching"  # The node's services are monitored, and the user's check is run.
     FINISHING = "finishing"  # services move to where the configuration prefers them
-    HELD = "held"
-    STOPPED = "stopped"
+    HELD = "held"  # paused as `Options.hold_after` asks, until `quorate update resume`
+    STOPPED = "stopped"  # paused by a problem, until an operator resumes or abandons the run
     DONE = "done"
     ABANDONED = "abandoned"
 
@@ -71,10 +77,11 @@ class Options(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     window: tuple[int, int] | None = msgspec.field(
         default=None, name="between"
     )  # the time window in minutes of the day, by the DC's clock
-    hold_after: int = 0
+    hold_after: int = 0  # pause after this many nodes are done; 0: never
     timeout_s: int = 1800  # for each step
-    watch_s: int = 30
-    may_stop: tuple[str, ...] = ()  # primitives that need no other node to run on
+    watch_s: int = 30  # how long the step `WATCHING` observes a node's services
+    # primitives that may stop while their node is updated, so they need no other node to run on
+    may_stop: tuple[str, ...] = ()
     checks_readiness: bool = msgspec.field(
         default=True, name="is_drilled"
     )  # compare the nodes as `quorate drill --check` does
@@ -86,7 +93,7 @@ class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     node: str
     packages: int = 0  # how many packages it installs
     has_work: bool = True  # it has something to install, or must reboot
-    trials: tuple[str, ...] = ()  # services that are to be tried on it first
+    trials: tuple[str, ...] = ()  # services that are moved to it after its update, to try them there first
     is_tried: bool = False  # those services now prefer this node
     is_suspect: bool = False  # it was modified, and has not passed all checks since
     is_installed: bool = False  # its packages are completely installed

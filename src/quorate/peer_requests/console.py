@@ -1,5 +1,5 @@
 """Maintains the files that the web console needs: a TLS certificate that is renewed automatically, and the credential
-registry (`CredentialRegistry`).
+registry (`Book`: API tokens, session revocations and a signing key).
 
 The console has no root privileges. It reads the certificate from `RUN_DIR/console`, a directory that belongs to root
 and the console's group. The registry, with which the `visitors` package authenticates users, is there too but is
@@ -83,7 +83,7 @@ class ConsoleFiles:
             return False
         directories.make(self._paths.console, 0o700)
         console_settings = self._settings.console
-        # Root only: with it, the console could forge the signed links of alerts.
+        # Only root may read the registry. With its signing key, the console could forge the signed links of alerts.
         self._write_if_changed(REGISTRY_FILE, msgspec.json.encode(registry).decode(), 0o600)
         if console_settings.certificate:
             (self._paths.console / AUTHORITY_FILE).unlink(missing_ok=True)

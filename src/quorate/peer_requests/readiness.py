@@ -1,6 +1,7 @@
 """Checks whether this node could start certain services, for `quorate drill` (a failover rehearsal).
 
-It assembles the parameters and environment that the agents would get, and runs the checks in a separate program.
+It assembles the parameters and environment that the agents would get, and runs the checks in a separate program. A
+`Look` describes to that program what to inspect, and a `Candidate` is one primitive in it.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     cib_xml = status.cib or b""
     own_identifiers = _node_identifiers(settings, cib_xml.decode(errors="replace"))
-    if request.also:
+    if request.also:  # a follow-up request, only for facts that another node has found
         return _run_check(
             Look(node=settings.node, candidates=(), salt=request.salt, also=request.also, marks=own_identifiers)
         )
@@ -54,7 +55,7 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
     for top_resource in working_set.resources:
         for rsc in primitives(top_resource):
             runs_here = any(node.name == settings.node for node in rsc.running_on)
-            if (
+            if (  # `history_id` is the resource's id in the status section
                 rsc.history_id in request.services
                 and not rsc.removed
                 and (runs_here or rsc.history_id not in resources)

@@ -1,12 +1,13 @@
 """The process of the peer RPC service ("courier" in socket and log names), which lets a program on one node ask other
 nodes to do something.
 
-It is a member of a cluster-wide group, accepts requests from root on a local socket, executes other nodes' requests in
-threads, and authenticates the web console's users (the package `visitors`).
+It is a member of a cluster-wide process group, whose current membership is called the *view*. It accepts requests from
+root on a local socket, executes other nodes' requests in threads, and authenticates the web console's users (the
+package `visitors`).
 
 It rejoins the group when its membership ends because the manager (the main daemon) or the engine (the membership layer)
-was restarted. When partitions merge, one node of each offers the secrets that it has, so that a node that was offline
-gets them before it needs them.
+was restarted. When partitions merge, one node of each sends an *offer* with the secret resource parameters that it has.
+A node that was offline thus gets them before it needs them.
 """
 
 from __future__ import annotations
@@ -92,6 +93,7 @@ class OpenPeerRequests:
             )
 
     def on_view(self, members: tuple[str, ...]) -> None:
+        """Take note of the group's new membership. Nodes that have left get an error as their answer."""
         self.members = members
         for pending in self._pending.values():
             for name in sorted(pending.awaited_nodes - set(members)):
@@ -191,6 +193,8 @@ class PeerRpcService:
         if isinstance(event, group.View):
             self._open_requests.on_view(event.members)
             self._last_view_at = asyncio.get_running_loop().time()
+            # `together` are the members that come from this node's previous view. If others have joined, the lowest of
+            # these offers its secrets.
             if event.members != event.together and min(event.together) == self._group.node:
                 self._spawn(self._offer_secrets())
         else:

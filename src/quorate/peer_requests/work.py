@@ -62,11 +62,11 @@ class Worker:
                 return collection.collect(str(self._config), work, execute)
             case peer_requests.Examine():
                 return gathering.examine_for_peer(self._config)
-            case Fit():
+            case Fit():  # check this node against cluster-wide settings
                 return self._check_settings(work.agreed)
-            case SeeOut():
+            case SeeOut():  # drain and stop this node, and remove it from the settings
                 return remove_leaving_node(self._config, work.node, work.force)
-            case Follow():
+            case Follow():  # rewrite quorate.toml to the agreed settings
                 return update_config_file(self._config, work.agreed)
             case CouldStart():
                 from .readiness import could_start  # Imported late, because it loads the scheduler.
@@ -75,14 +75,14 @@ class Worker:
             case KeepDrills():
                 drills.store_update(read_settings(self._config).state_dir, work.updates)
                 return True
-            case TakeFork():
+            case TakeFork():  # fetch a saved configuration that diverged from the cluster's
                 return take_fork(Path(read_settings(self._config).state_dir), work)
 
     def _check_settings(self, agreed: Agreed) -> Fitness:
-        """Check this node against the agreed settings.
+        """Check this node against the agreed (cluster-wide) settings.
 
         A node writes its settings file shortly after the cluster has agreed. Until then the file is merely out of date,
-        not edited by hand.
+        not edited by hand, and the result says so with `is_behind`.
         """
         result = check_fitness(self._config, agreed)
         try:

@@ -1,11 +1,19 @@
 """The simulator's models of arbiters (external tie-breakers that decide which partition may continue), with faults.
 
+Terms:
+- grant: a voting arbiter's votes, leased to one node (the holder) at a time.
+- token: the number of a grant. Each new grant has a higher one.
+- lineage, epoch: together the version of the asking node's configuration. A request with an older version than the
+  recorded one is refused as stale.
+- question, verdict: a request to an arbiter, and the result in its answer.
+- party: the arbiter at one location.
+
 Each location of an arbiter has its own model, so the old and the new location of a moved arbiter can vote for different
 partitions.
 
 A voting arbiter is a durable record: holder, token, epoch, lineage, and the end of the lease by its own clock, which
-may run 1 % fast or slow. The lock service, the disk and the witness differ in how they are reached, not in what they
-guarantee. A vetoing arbiter gives each node a separate verdict, which a fault can make wrong.
+may run 1 % fast or slow. The real kinds (lock service, disk and witness) differ in how they are reached, not in what
+they guarantee. A vetoing arbiter gives each node a separate verdict, which a fault can make wrong.
 
 Requests and replies take time. A slow arbiter still executes a request after the sender has timed out. A restarted one
 grants nothing until every lease that may be outstanding has expired.
@@ -143,6 +151,7 @@ class Arbiters:
         """Return the model at the arbiter's location. A location that was never asked before starts with an empty
         record.
         """
+        # the suffix marks an arbiter that is asked before the settings that add it are in force
         name = arbiter.name.removesuffix(COMING)
         for model in (self.models.get(name), *self.models.values()):
             if model is not None and model.arbiter.is_same_party(arbiter):

@@ -1,9 +1,14 @@
-"""The simulated cluster: nodes, links, arbiters (third parties that decide a split), fence devices and agents, built
-from any settings and any CIB.
+"""The simulated cluster: nodes, links, arbiters, fence devices and agents, built from any settings and any CIB.
 
-Every campaign (a kind of run of `quorate simulate`) with complete nodes uses it, and so do `quorate prove` and
-`quorate what-if`. The cluster itself contains no faults and no invariants. Faults (`faults`) act on it, and checkers
-observe it (`observers`). The engine is the membership and messaging layer. See
+Terms:
+- arbiter: a third party that decides which partition may continue after a split.
+- manager: the main process of a node, which corresponds to Pacemaker. An effect is a request that its state machine
+  returns, such as "run this agent".
+- engine: the membership and messaging layer, which corresponds to Corosync.
+- campaign: a kind of run of `quorate simulate`.
+
+Every campaign with complete nodes uses this cluster, and so do `quorate prove` and `quorate what-if`. The cluster
+itself contains no faults and no invariants. Faults (`faults`) act on it, and checkers observe it (`observers`). See
 docs/decisions/0490-one-simulated-cluster.md.
 """
 
@@ -38,9 +43,11 @@ from .services import AgentFaults, SimulatedAgents
 from .world import Violation, World
 
 LINKS = ("net0", "net1")
+# The shortest and the longest time until a node boots after a fence device has switched it on.
 BOOT_NS = (4 * SECOND, 12 * SECOND)
 FENCE_DEVICE_ID = "power"  # The id of the fence device in the CIBs that the simulator generates.
-REFUSAL_NS = 300 * MILLISECOND  # A kernel refuses a few packets in a burst, and then one per second.
+# The interval between two refusals of heartbeats. A kernel refuses a few packets in a burst, and then one per second.
+REFUSAL_NS = 300 * MILLISECOND
 
 
 class FenceDevice(msgspec.Struct):
@@ -91,7 +98,8 @@ class SimulatedCluster:
         ] = {}  # For machines that were renamed: the name on the fence device -> the current name.
         self.trace: Observer = Trace(world)
         self.observers: list[Observer] = []
-        self.broken_parts: set[str] = set()  # Optional parts into which a test has injected a fault.
+        # The manager's optional components into which a test has injected a fault. Only these may be disabled.
+        self.broken_parts: set[str] = set()
         self._serial = 0
         self._answer_callbacks: dict[int, Callable[[protocol.Answer], None]] = {}
         self._machines: dict[str, SimulatedMachine] = {}  # Includes those that were removed from `nodes`.
@@ -102,6 +110,7 @@ class SimulatedCluster:
             disk = self.add_node(node_settings).machine.disk
             if cib is not None:
                 disk.cib, disk.position = cib, Position(1, 0)
+                # The CIB belongs to epoch 1 of the replicated log. A lineage is comparable to a Raft term.
                 disk.promised = disk.lineage = 1
 
     def add_node(self, settings: ManagerConfiguration) -> SimulatedNode:
@@ -123,7 +132,7 @@ class SimulatedCluster:
 
     @property
     def views(self) -> Views:
-        """The engine, if it is the fast model."""
+        """The engine, which must be the fast model (`engines.views`) that sends no packets."""
         assert isinstance(self.engine, Views)
         return self.engine
 

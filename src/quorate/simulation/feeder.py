@@ -1,9 +1,14 @@
-"""The watchdog of a simulated node, and its feeder: the process that feeds the watchdog while the node keeps its
-promise.
+"""The watchdog of a simulated node, and the process that feeds it.
 
-A promise is the node's commitment to self-fence if it is cut off for too long. Heartbeats renew it (`Renewals`), and
-the manager says in `FeederTerms` which promise to enforce. The feeder's decisions are made by the real code
-(`core/promises/feeding`).
+Terms:
+- promise: the node's commitment to self-fence if it is cut off for too long.
+- renewal (`Renewals`): a peer's answer to a heartbeat, which restarts that time.
+- feeder: the process that feeds the watchdog while the node keeps its promise.
+- terms (`FeederTerms`): the instructions that the manager, the node's main process, sends to the feeder. `owed` is the
+  promise on which the other nodes may rely. `requested` is the promise that the manager will announce once the feeder
+  enforces it.
+
+The feeder's decisions are made by the real code (`Enforcer` in `core/promises/feeding`).
 """
 
 from __future__ import annotations
@@ -119,10 +124,11 @@ class SimulatedFeeder:
         promise = enforcer.choose_promise(terms, self._host.renewals(), now)
         is_healthy = self.is_healthy()
         is_armed = self._has_watchdog and (is_healthy or self._expires_at is not None)
+        # `fresh_ms` is the time after a renewal for which the watchdog is always fed.
         timeout_ms = watchdog_timeout_ms(promise, terms.fresh_ms, self.watchdog_ms) if is_armed else 0
         problem = "no such device" if self.watchdog_ms and not self._has_watchdog else ""
         enforcer.enforce(promise, timeout_ms, problem, is_pending=self._has_watchdog and not is_armed)
-        verdict = enforcer.verdict(now)
+        verdict = enforcer.verdict(now)  # Whether to feed the watchdog, or to self-fence.
         if verdict is Verdict.SELF_FENCE:
             self._host.self_fence("its promise has expired")
             return

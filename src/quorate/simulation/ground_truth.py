@@ -24,16 +24,20 @@ class SimulatedDisk(msgspec.Struct):
 
     A write in flight is either lost or kept whole. The real storage truncates a torn tail, and has its own test for
     that.
+
+    The CIB is replicated through a log. A lineage is a stretch of that log, comparable to a Raft term, and an epoch is
+    its number. A fork is a saved copy of a configuration whose history has diverged from the cluster's.
     """
 
     promised: int = 0  # the highest epoch of the replicated log that the node has promised
     position: Position = msgspec.field(default_factory=lambda: Position(0, 0))  # the log position of `cib`
-    lineage: int = 0
-    dirty: bool = False
-    forked: str = ""
+    lineage: int = 0  # the lineage to which the stored state belongs
+    dirty: bool = False  # the stored configuration holds changes that were never committed
+    forked: str = ""  # if the stored configuration is a fork, its name; otherwise ""
     cib: bytes | None = None
+    # the changes since `cib`, each with the log position after it
     journal: list[tuple[Position, bytes]] = msgspec.field(default_factory=list)
-    promises: bytes = b""  # the encoded table of self-fencing promises
+    promises: bytes = b""  # the encoded table of the nodes' promises to self-fence when they are cut off
     counter: int = 0  # the engine's stored view counter
     # serialized CIBs of forked histories that were saved, by name
     forks: dict[str, bytes] = msgspec.field(default_factory=dict)
@@ -55,7 +59,7 @@ class RunningAction(msgspec.Struct):
     resource: str
     operation: str
     began_at: int
-    manager_run: int
+    manager_run: int  # identifies the run of the manager process that started the action
 
 
 class RunningService(msgspec.Struct):
@@ -81,7 +85,7 @@ class SimulatedMachine(msgspec.Struct):
     services: dict[str, RunningService] = msgspec.field(default_factory=dict)
     # the actions in progress, by key
     agents: dict[str, RunningAction] = msgspec.field(default_factory=dict)
-    # the data of the manager's last `SaveFacts` effect, which is kept in the run directory
+    # what a restarted manager must know; it is kept in the run directory, which a reboot clears
     facts: bytes = b""
     is_run_full: bool = False  # the run directory is full, so `facts` cannot be updated
     powered_off_at: int = -1
@@ -91,7 +95,7 @@ class SimulatedMachine(msgspec.Struct):
     is_falsely_fenced: bool = False  # a fence device falsely reported this boot as powered off
     paused_until: int = 0
     clock_lag: int = 0  # how far BOOTTIME lags behind simulation time after the last pause
-    clock_stopped_until: int = 0
+    clock_stopped_until: int = 0  # the machine's clock is stopped until this simulation time
 
     def clock(self, now: int) -> int:
         """Return the machine's BOOTTIME at the simulation time `now`."""
@@ -119,9 +123,10 @@ class SimulatedMachine(msgspec.Struct):
 # As in the real supervisor, a process that exits is restarted: at once the first time, then after growing delays.
 RESTART_DELAYS_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
 STEADY_NS = 30 * SECOND  # a process that has run for this long is restarted at once again
+# the supervisor gives up on a manager that fails more often than this within `MANAGER_FAILURES_NS`
 MANAGER_FAILURES_MAX = 5
 MANAGER_FAILURES_NS = 60 * SECOND
-START_NS = 200 * MILLISECOND
+START_NS = 200 * MILLISECOND  # the time that a process needs to start
 
 
 class SimulatedProcess(msgspec.Struct):

@@ -141,7 +141,8 @@ def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
 def _is_connected(cluster: SimulatedCluster, remote: SimulatedRemote) -> bool:
     """Return whether a remote node is really connected.
 
-    A daemon whose host has died does not notice until another host connects, even if the old one is up again.
+    The daemon's own belief is not enough. If the cluster node that holds its connection (the host) dies, the daemon
+    does not notice until another host connects. That is so even if the old host is up again.
     """
     host = cluster.nodes.get(remote.daemon.host) if remote.daemon is not None else None
     return (

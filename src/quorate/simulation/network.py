@@ -187,7 +187,7 @@ class Network:
     def send_with_separate_rng(self, link: str, source: int, target: int, data: Sized) -> None:
         """Send a datagram under the usual conditions, but with a separate random stream.
 
-        So it does not change what a seed does to the other datagrams.
+        The extra datagram therefore does not change what happens to the other datagrams of a seed.
         """
         draw, sent = self._draw, self.counters["sent"]
         self._draw, self.counters["sent"] = self._draw_separate, 0

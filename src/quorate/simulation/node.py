@@ -1,10 +1,22 @@
 """A simulated node: the manager (the cluster resource manager) and the disk of one machine, driven in the same way as
 the daemon drives them.
 
-The node passes events to the manager and executes the effects that it returns. It makes no cluster decisions itself.
-Power and processes are modelled in `supervisor`, a subclass in `engines` adds the engine (membership and messaging),
-and `SimulatedRunner` runs the agents. The feeder is the process that feeds the watchdog. An arbiter is an external
-tie-breaker.
+The node passes events (`ev`) to the manager, and executes the effects (`fx`) that the manager returns. It makes no
+cluster decisions itself. Power and processes are modelled in `supervisor`, a subclass in `engines` adds the engine, and
+`SimulatedRunner` runs the agents.
+
+Terms:
+- engine: the membership and messaging process.
+- run, incarnation: numbers that identify one run of a process, so that events for an earlier run are dropped.
+- meeting: after a switch to another engine, the nodes wait for each other on the new one.
+- feeder: the process that feeds the watchdog. It does so while peers answer this node's heartbeats. Those answers are
+  the renewals.
+- promise: in `SavePromiseTable` and `promises`, a node's commitment to self-fence when it is cut off. In `SavePromise`
+  and `promised`, the highest epoch of the replicated log that the node has promised.
+- lineage: a stretch of the replicated log, comparable to a Raft term. An epoch is its number.
+- arbiter: an external tie-breaker.
+
+The stored fields are described in `ground_truth.SimulatedDisk`.
 """
 
 from __future__ import annotations
@@ -39,7 +51,7 @@ from .network import Network
 from .supervisor import SimulatedSupervisor, SupervisorSurroundings
 
 NO_CLIENT = -1  # the client id of a request whose reply is not awaited
-WALL_EPOCH = 1_700_000_000
+WALL_EPOCH = 1_700_000_000  # the wall clock time at which the simulation begins, in seconds since 1970
 REBOOT_NS = 8 * SECOND
 DiskWrite = fx.SaveState | fx.SavePromise | fx.SavePromiseTable | fx.AppendJournal
 AGENT_CLIENT = 2  # the client id of the connection over which agents talk to their manager
@@ -345,6 +357,7 @@ class SimulatedNode(SimulatedSupervisor):
                 self.deliver(ev.ArbiterAnswered(answer=answer))
 
         question = effect.question
+        # `party` is the configuration of the arbiter to ask.
         party = question.party or next(arbiter for arbiter in self._first_arbiters if arbiter.name == question.arbiter)
         self.environment.ask_arbiter(self.name, msgspec.structs.replace(question, party=party), on_answer)
 
@@ -353,7 +366,7 @@ class SimulatedNode(SimulatedSupervisor):
             self.kill_manager()
         elif effect.how == "left":
             self.departed = True
-            self.feeder.terminate(disarms=effect.is_emptied)
+            self.feeder.terminate(disarms=effect.is_emptied)  # `is_emptied`: no service runs here any more.
             self.machine.has_seen_all_nodes = False
             self._terminate_process(self.manager_process)
             self.manager = None

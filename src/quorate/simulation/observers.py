@@ -68,7 +68,7 @@ class Observer:
         """Called when a node's table of self-fencing promises has reached its disk."""
 
     def on_granted(self, arbiter: Arbiter, holder: str) -> None:
-        """Called when an arbiter has given its grant to another node."""
+        """Called when an arbiter (an external tie-breaker) has given its vote to another node."""
 
     def on_fault(self, nodes: Collection[str]) -> None:
         """Called at the start and the end of a fault for which these nodes may be fenced."""

@@ -53,11 +53,11 @@ class SimulatedRemote(SimulatedNode):
         self.manager = None
         self.feeder = SimulatedFeeder(
             cluster.world, self, watchdog_ms=0
-        )  # it never receives terms, so it refuses no start
+        )  # The watchdog feeder never receives instructions here, so it refuses no start.
         self.engine_process, self.manager_process = SimulatedProcess(), SimulatedProcess()
         self.departed = self.gave_up = False
         self.daemon: RemoteNode | None = None
-        self.is_plugged = True
+        self.is_plugged = True  # its network cable is plugged in (`is_unplugged` is about the power cord)
         self._off_ns: int | None = (
             0  # how long it stays off once the cluster has released it; None: only the daemon exits
         )

@@ -20,7 +20,8 @@ from quorate.model.ids import MILLISECOND, SECOND
 from .agent_runner import AgentCluster
 from .ground_truth import MANAGER_FAILURES_MAX, START_NS, SimulatedMachine, SimulatedProcess
 
-STALL_NS = 10 * SECOND  # manager_stall_ms
+# the `manager_stall_ms` setting: a manager that is silent for this long counts as hung
+STALL_NS = 10 * SECOND
 NEXT_ENGINE_NS = 50 * MILLISECOND  # the time until a waiting replacement engine has taken over
 
 
@@ -36,7 +37,7 @@ class SimulatedSupervisor:
     """
 
     is_unplugged = False  # an unplugged machine does not boot
-    _manager_incarnation = 0
+    _manager_incarnation = 0  # the number with which the current manager process joins the engine
     _stalled_run = 0  # the manager run that the engine considers absent because its liveness timestamp is stale
 
     def __init__(

@@ -1,8 +1,9 @@
 """The software updaters of a simulated cluster: `core/update/updater` with simulated tasks, driven as `host/update`
 drives it.
 
-This module makes no decisions about a rolling update. A machine's update job is on its disk and survives a power loss.
-The updater's memory does not.
+In a rolling update, each machine's updater works through the tasks of a job, such as listing the available packages
+(the survey), leaving the cluster, installing and rebooting. This module makes no decisions about that. A machine's job
+is on its disk and survives a power loss. The updater's memory does not.
 """
 
 from __future__ import annotations
@@ -101,7 +102,7 @@ class SimulatedUpdater:
         self, host: SimulatedNode, manager: Manager, updater: Updater, cluster_status: ClusterUpdateState
     ) -> None:
         """Publish the updater's status in a private node attribute, if it has changed."""
-        status, name = updater.order_result(cluster_status), self._node.name
+        status, name = updater.order_result(cluster_status), self._node.name  # the node's progress report
         text = None if status is None else status.text
         if manager.situation.synced and get_any_attribute(manager.state.cib, name, RESULT_ATTRIBUTE) != text:
             serial, request = self._cluster.new_request("word")

@@ -50,7 +50,6 @@ class World:
         self.steps = 0
         self.digest = 0
         self.trace: deque[str] = deque(maxlen=TRACE_LINES)
-        # random incarnation id -> the life of its computer in which it was issued
         # random incarnation id -> the `boot_count` of its computer when it was issued
         self.incarnation_boots: dict[int, int] = {}
         self._queue: list[tuple[int, int, Action]] = []

@@ -2,8 +2,8 @@
 that, so the key-value store asks it.
 
 The manager is asked for each request of a member, so a change of `enable-acl` takes effect at once. While the manager
-does not answer, its last answer in this boot applies, so claims (named locks) keep working while the manager or the
-store restarts. A subscription keeps that answer current.
+does not answer, its last answer in this boot applies. Claims (named locks) therefore keep working while the manager or
+the store restarts. A subscription to the manager's changes keeps that last answer current.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ class AclState:
                     while True:
                         notice = await manager_client.next_answer(reader)
                         if isinstance(notice, protocol.Changed) and notice.version[:2] != last_version:
-                            last_version = notice.version[:2]
+                            last_version = notice.version[:2]  # the admin_epoch and the epoch of the CIB
                             await self._refresh()
             await asyncio.sleep(RETRY_SECONDS)
 

@@ -35,7 +35,10 @@ class DisabledService(StoreService):
     async def run_disabled(self, fault: StoreFault) -> None:
         """Run in place of the failed store until cancelled."""
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
-        self._write_mark(None)  # the other node may continue alone as soon as it hears from this one
+        # Delete the marker that says that this node has missed no change. The other node may continue alone as soon as
+        # it hears from this one.
+        self._write_mark(None)
+        # `crew` is the in-sync replica set.
         self._store = DisabledStore(self._node, self._peer, clock.boot_id(), fault.disk, fault.crew, clock.now())
         reporter = FaultReporter(self._paths.manager_socket, self._node, self._peer, fault.cause)
         await asyncio.gather(*map(_retry, (self._serve_programs, self._run_group, self._send_ticks, reporter.run)))

@@ -1,11 +1,18 @@
 """Exchange facts between the two-node replicated store and the manager (the cluster resource manager) of its node.
 
-From the manager, the store learns which boot of the other node is off, and whether this partition may take over. To the
-manager, it reports what this node has "won": the claims (named locks) and keys that it holds in the store.
+Terms:
+- off: a fence device or an operator has confirmed a power cut or a reset of the node. A device that only takes away a
+  disk or a network port says nothing about the node's memory, and does not count. Neither does the expiry of a watchdog
+  wait.
+- claim: a named lock that a node holds in the store.
+- won (or contested) key: a key with a lease that was created on the condition that it did not exist, such as Patroni's
+  leader key. The claims and won keys of a node are its holdings.
+- closed: the store does not serve requests.
+- presence: the state of a node in the manager's status. A "lost" node must still be fenced, a "down" node was fenced or
+  confirmed off, and a "left" node has shut down cleanly.
 
-"Off" means that a fence device or an operator has confirmed a power cut or a reset. A device that only takes away a
-disk or a network port says nothing about the node's memory, and does not count. Neither does the expiry of a watchdog
-wait.
+From the manager, the store learns which boot of the other node is off, and whether this partition may take over. To the
+manager, it reports this node's holdings. They help to decide which node fences first when the two lose contact.
 """
 
 from __future__ import annotations
@@ -50,9 +57,10 @@ SetAttribute = Callable[[str, str | None], Awaitable[bool]]  # returns whether i
 
 
 def local_holdings(store: Store) -> tuple[won.WonKeysReport, list[bytes]] | None:
-    """Return what this node has won (or why its store stays closed), and the keys that its programs have won.
+    """Return the report for the managers, and the keys that this node's programs have won.
 
-    Return None if that is not known yet. The last report to the managers then remains valid.
+    The report has this node's holdings, or the reason why its store stays closed. Return None if that is not known yet.
+    The last report to the managers then remains valid.
     """
     reason, table = store.write_refusal(), store.log.table
     if not store.is_readable and not store.closed_reason:
@@ -133,6 +141,7 @@ def wait_reason(status: protocol.StatusReply, peer: str, *, is_off: bool, is_mai
     blockers = (
         item
         for item in status.waiting
+        # `said` is the message. `stops_all` means that no resource at all is started meanwhile.
         if item.stops_all or (item.said is not None and item.said.fields.get("node") == peer)
     )
     return next((item.said for item in blockers), None)
@@ -143,7 +152,7 @@ POLL_SECONDS = 5.0  # the longest interval; a change is notified at once
 FAST_POLL_SECONDS = 0.5  # the interval while a node is offline
 ANSWER_SECONDS = 10.0
 MAINTENANCE_NS = 3 * SECOND  # the interval between two reads of the configuration
-WON_DELAY_MS = 500  # what this node has won is written to the manager's log at most this often
+WON_DELAY_MS = 500  # the holdings are written to the manager's replicated log at most this often
 
 
 def peer_state(
@@ -202,8 +211,9 @@ class ManagerFollower:
         self._changed = asyncio.Event()
         self._answers: asyncio.Queue[protocol.Answer | None] = asyncio.Queue()
         self._is_leaving = False
-        self._won: won.WonKeysReport | None = None  # None: not known yet, so the managers' value remains valid
-        self._reported_won = ""
+        # This node's holdings. None means that they are not known yet, so the last report remains valid.
+        self._won: won.WonKeysReport | None = None
+        self._reported_won = ""  # the attribute text that the manager has for them
         self._published_keys = PublishedKeys()
         self.waiting_reason: Sentence | None = None  # the reason why the store waits, if it does
         self._maintenance: tuple[int, bool] | None = (
@@ -399,6 +409,7 @@ class ManagerFollower:
         if not isinstance(reply, protocol.Reply) or not isinstance(reply.data, bytes):
             return None
         try:
+            # An agent with automatic unfencing takes away a disk or a port, not the power.
             return not parse_agent(reply.data, agent).automatic
         except AgentError:
             return None

@@ -1,9 +1,12 @@
 """Serve the local clients of the replicated key-value store: their connections, requests, replies and watches.
 
-The etcd gateway (the process that serves etcd's API) has a socket of its own. It serves many users and is unprivileged,
-so it gets no access to claims (named locks) or other internal data of the store. The authorization table (`STORE`,
-`STORE_FOR_GATEWAY`) says who may make which request, and how much each user may hold. A "member" is a member of the
-group haclient.
+Terms:
+- gateway: the process that serves etcd's API. It has a socket of its own. It serves many users and is unprivileged, so
+  it gets no access to claims or other internal data of the store.
+- claim: a named lock under which a job runs. The job's guardian process repeats the claim once a second.
+- member: a member of the group haclient. A restricted member is one to whom the cluster's ACLs apply.
+- authorization table (`STORE`, `STORE_FOR_GATEWAY`): who may make which request, and how much each user may hold.
+- slice: the bounded amount of events that is delivered to watches in one iteration of the event loop.
 """
 
 from __future__ import annotations
@@ -37,6 +40,7 @@ UNREAD_BYTES_MAX = 32 * 1024 * 1024  # a client with more unread replies is disc
 RETRY_SECONDS = 0.01  # the delay before watches with a full connection are retried
 _REQUEST_FRAME_BYTES_MAX = 2 * REQUEST_BYTES_MAX
 Answer = requests.Reply | requests.StoreState | requests.Watching | requests.WatchEvents | requests.WatchEnded
+# `Accept` is an operator's acceptance of the loss of the other node's values. `Part` makes this node leave the store.
 ClientRequest = requests.Request | requests.AskState | requests.Accept | requests.Part
 # None: the state machine replies
 LocalHandler = Callable[[ClientRequest, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]
@@ -150,6 +154,7 @@ class ClientServer:
         """Return why the authorization table denies a request on `store.sock`, or None if it allows it."""
         role = await self._role_of_member(uid) if peer_role is Role.RESTRICTED else peer_role
         if role is None or role is Role.RESTRICTED:
+            # how far a restricted member may use this request: always, only for their own claims, or not at all
             share = STORE.share(request)
             if share is Share.ALL or (share is Share.OWN and self._quotas.is_own_command(uid, request)):
                 return None
@@ -186,10 +191,10 @@ class ClientServer:
             self._schedule_slice()
 
     def _has_room(self, writer: asyncio.StreamWriter) -> bool:
-        """Return whether the kernel has accepted the last events of a connection.
+        """Return whether the kernel has accepted the last events that were written to a connection.
 
-        Until then, further events wait in the history, so that replies never queue behind many events. Events do not
-        wait for later replies, because the gateway's users may produce those endlessly.
+        Until then, further events wait in the history, so that replies never queue behind many events. Replies that
+        were written after those events are not waited for, because the gateway's users may produce replies endlessly.
         """
         later_bytes = self._bytes_after_events.get(writer)
         return not writer.transport.is_closing() and (

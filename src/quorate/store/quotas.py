@@ -1,8 +1,11 @@
-"""Enforce the per-user limits of the authorization table, before a request reaches the replicated log of the store.
+"""Enforce the store's per-user limits, before a request reaches its replicated log.
 
-Root is bound only by the limits of the whole store, and all other users together cannot exhaust those. A new store
-process does not know which users own the existing leases and claims (named locks), so these count only towards the
-total.
+The limits come from the authorization table (`access.STORE`). Each has three values: `root`, `each` for one other user,
+and `others` for all other users together. Root is bound only by the limits of the whole store, and all other users
+together cannot exhaust those.
+
+A claim is a named lock. If a command runs under it, the claim's `holder` identifies that command. A new store process
+does not know which users own the existing leases and claims, so these count only towards the total.
 """
 
 from __future__ import annotations
@@ -22,6 +25,7 @@ from quorate.model.store.requests import Refused, Unavailable
 _STORE_LIMITS = access.STORE.limits
 _ROW_BYTES = 64  # the overhead that the table counts for a row, besides its key and value
 _CLAIM_BYTES = 512  # an upper bound on the size of a claim's row, besides its name and holder
+# `Do` runs a transaction, `Release` frees a claim, and `Revoke` ends a lease.
 _CHANGE_REQUESTS = requests.Do | requests.Claim | requests.Release | requests.Revoke | requests.Restore
 
 
@@ -81,6 +85,7 @@ class Quotas:
         ]
         if min(budget.tokens, self._shared_budget.refill(now)) < 1:
             return Unavailable("too-many")
+        # `OPEN_CHANGES` limits the changes that are not answered yet.
         if not _STORE_LIMITS[access.OPEN_CHANGES].has_room(users.count(uid), len(users)):
             return Unavailable("too-many")
         return self._refusal_of_growth(uid, self._growth(request))
@@ -128,7 +133,7 @@ class Quotas:
     def _is_renewal(self, request: requests.Request) -> bool:
         """Return whether a request only repeats an existing claim, which changes nothing.
 
-        The guardian process of each command sends such a request once a second.
+        The process that watches over a command under a claim sends such a request once a second.
         """
         if not isinstance(request, requests.Claim) or request.ttl_ms:
             return False

@@ -1,17 +1,25 @@
 """The process that runs the two-node replicated key-value store on a node. It connects the state machine of
-`core/store` to the disk, the engine's process group (ordered messaging between the nodes), the cluster manager and the
-clients.
+`core/store` to the disk, the process group, the cluster manager and the clients.
 
-The process rejoins the group when its membership has ended. While it is in no group, a node that serves alone keeps
+Terms:
+- process group: ordered messaging between the two nodes, provided by the engine (the messaging layer). A view is one
+  membership of that group.
+- continue alone: to serve requests without the other node.
+- step aside: to stop serving, so that the other node may continue alone.
+- closed: the store does not serve requests.
+- `ReplicaSet`: the disks that must have every acknowledged change.
+- `UnbrokenMark` (the mark): a file in the run directory, which records that this node has missed no change in this
+  boot.
+- image: a snapshot of the whole store.
+- claim: a named lock under which a command runs. Its holder identifies that command.
+- holdings: the claims and leader keys that a node holds, or has "won".
+
+The process rejoins the group when its membership has ended. While it is in no group, a node that continues alone keeps
 serving.
 
 An exception in the state machine, an effect, a task or the disk thread disables the store. The process then records the
 fault and exits at once, because its memory may hold a half-applied entry. An exception in the handler of one connection
 only closes that connection.
-
-A claim is a named lock under which a command runs. `ReplicaSet` is the in-sync replica set. The `UnbrokenMark` in the
-run directory records that this node has missed no change in this boot. What a node has "won" are the claims and keys
-that it holds.
 """
 
 from __future__ import annotations
@@ -61,19 +69,22 @@ MARK_FILE = "store.mark"
 FORK_FILE_PREFIX = "store-fork-"  # the prefix of the files with discarded values
 REJOIN_SECONDS = 0.3
 LOST_SECONDS = 1.0  # if no new view has come by then, a message was lost within the view
-STALL_NS = 3 * SECOND
+STALL_NS = 3 * SECOND  # the process exits after this long without progress
 STALL_POLL_SECONDS = 0.5
-BUSY_SECONDS = 0.5  # CPU time during a stall; with less, the process was frozen or starved, not spinning
+# The CPU time from which a stall counts as a busy loop. With less, the process was frozen or starved.
+BUSY_SECONDS = 0.5
 EXIT_DISABLED = 70
 REOPEN_SECONDS = 15.0  # the interval between attempts to open files that could not be read
-RECLAIM_NS = 3 * SECOND  # by then the commands under claims have repeated their claims to a new process
+# By this time after a restart, each running command has repeated its claim to the new process.
+RECLAIM_NS = 3 * SECOND
 
 
 def group_name(*nodes: str) -> str:
     """Return a group name that is specific to these two nodes.
 
-    While an operator changes the store's nodes, one file after the other, a third node may still name one of them. In a
-    shared group its messages would be mistaken for those of the real peer.
+    An operator who changes the store's nodes edits the settings file of one node after the other. Meanwhile a third
+    node may still name one of these two as its peer. In a shared group, its messages would be mistaken for those of the
+    real peer.
     """
     return f"{GROUP_PREFIX}.{hashlib.sha256(' '.join(sorted(nodes)).encode()).hexdigest()[:16]}"
 
@@ -196,7 +207,7 @@ class StoreService:
         """Exit if the process stalls, because it would block the other node.
 
         Applying entries is not a stall, however long the journal is: the next process would only start from the first
-        entry again. If several processes in a row spin, the store is disabled.
+        entry again. If several processes in a row stall in a busy loop, the store is disabled.
         """
         progress, progress_at, cpu_seconds = (
             (self._store.log.committed_count, self._ticked_at),
@@ -224,7 +235,7 @@ class StoreService:
                     async for event in self._group:
                         self._on_group_event(event)
             self._group = None
-            self._dispatch(ev.ViewStarted())
+            self._dispatch(ev.ViewStarted())  # without arguments: this node is in no view
             await asyncio.sleep(REJOIN_SECONDS)
 
     def _on_group_event(self, event: group.Event) -> None:
@@ -302,7 +313,8 @@ class StoreService:
         it is removed.
         """
         values, timestamp = persistent_values(image.rows), time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-        # the name stays the same if the nodes meet again before this one has joined
+        # The name depends only on the revision. It stays the same if the nodes synchronise again before this one has
+        # copied the other's values.
         path = self._paths.state / f"{FORK_FILE_PREFIX}{image.revision}.json"
         try:
             atomic_file.write(
@@ -333,6 +345,7 @@ class StoreService:
         if mark is None:
             self._mark_path.unlink(missing_ok=True)
         else:
+            # With `recycles`, the replaced file is kept as reserved space for later writes.
             run_reserve.write(self._mark_path, msgspec.msgpack.encode(mark), 0o600, recycles=True)
 
     @contextlib.asynccontextmanager
@@ -358,7 +371,7 @@ class StoreService:
                 return self._current_state()
             case requests.Accept():
                 return self._accept_loss(request)
-            case requests.Part():
+            case requests.Part():  # this node is asked to leave the store, but to stay in the cluster
                 return self._leave_store()
             case requests.Release(holder=None):
                 return self._release_refusal(request.name)
@@ -424,6 +437,7 @@ class StoreService:
         )
 
     def _accept_loss(self, request: requests.Accept) -> requests.Reply | requests.StoreState:
+        """Handle an operator's decision to use this disk's values, although the other node may have had newer ones."""
         if request.node != self._peer:
             return requests.Refused(code="other-name")
         if reason := self._store.accept_loss_refusal():

@@ -2,8 +2,14 @@
 detected.
 
 The children are the engine (messaging), the manager (the main cluster process), the scheduler, the tool server, and the
-peer RPC service ("courier"). Depending on the settings there are also disk processes, the watchdog feeder, the receiver
-of replies to alerts ("answers"), the key-value store and its etcd API, and the web console.
+peer RPC service ("courier"). Depending on the settings there are also:
+- a disk process for each quorum disk, which the settings list among the arbiters (external tie-breakers);
+- the feeder, which feeds the watchdog and makes the node self-fence;
+- the receiver of replies to alerts ("answers");
+- the key-value store and its etcd API;
+- the web console.
+
+The agreed settings are the cluster-wide settings that all nodes have accepted.
 """
 
 from __future__ import annotations
@@ -33,7 +39,7 @@ from . import engine_switch, preloading
 from .engine_switch import module_command as _program
 from .notify import Notifier
 
-_LOADING_NICE = 10
+_LOADING_NICE = 10  # the nice value of the web console while it loads
 # Unprivileged children are handed the open log.
 UNPRIVILEGED_LOGS = {"answers": LogForOthers(), "console": LogForOthers(), "etcd": LogForOthers()}
 
@@ -44,8 +50,8 @@ class Child(msgspec.Struct):
     If `program` is a list of arguments, it is executed. If it is a function, it is called in a fork and returns the
     exit code. A child with `listen_addresses` is passed the bound sockets under the same names.
 
-    The manager is started with the `STOPS` signals blocked, so that they stay pending until it reads them: it may be
-    asked to shut down from its first moment.
+    The manager is started with `STOP_SIGNALS` blocked, so that they stay pending until it reads them: it may be asked
+    to shut down from its first moment.
     """
 
     name: str
@@ -59,7 +65,8 @@ class Child(msgspec.Struct):
     # It was terminated so that it restarts with new settings or newly installed files.
     is_restart_requested: bool = False
     is_final: bool = False  # It is not restarted when it exits.
-    # Set for a standby that loads but opens nothing until `GO`: the process or engine that it will become.
+    # Set for a standby, which loads but opens nothing until it gets `START_SIGNAL`: the process or engine that it will
+    # become.
     standby_for: str = ""
     node: str = ""  # The node name under which it joins the cluster, if other nodes know it by that name.
     # Modules that the supervisor imports before it forks this child (`preloading`).
@@ -87,6 +94,7 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
     disks = [arbiter.name for arbiter in node_settings.arbiters if arbiter.kind == "disk"]
     upcoming_disks = [
         arbiter
+        # the quorum disks that are being added
         for arbiter in coming.noted(places.places(node_settings).run)
         if not any(arbiter.is_equivalent(other) for other in node_settings.arbiters)
     ]

@@ -1,9 +1,12 @@
-"""Switches a running node to another engine (messaging layer). The manager writes a request file, and the supervisor
-acts on it.
+"""Switches a running node to another engine (messaging layer): quorate's own ("heartbeat") or Corosync.
 
-The file is in the run directory, so it does not survive a reboot. The manager reverts the request if the nodes do not
-find each other on the new engine. If no manager can, the supervisor reverts it after `UNAGREED_NS`. By then the cluster
-has either agreed on the engine, or the manager has repeated the request.
+The manager, the node's main process, writes a request file, and the supervisor acts on it. The file is in the run
+directory, so it does not survive a reboot. The switch becomes final when the nodes agree on settings that name the new
+engine.
+
+The manager reverts the request if the nodes do not find each other on the new engine. If no manager can, the supervisor
+reverts it after `UNAGREED_NS`. Normally the cluster has agreed on the engine by then, or the manager has repeated the
+request.
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ class Listeners:
         for record in inherited:
             os.set_inheritable(record.fd, False)
             self._bound[record.name] = (record.address, socket.socket(fileno=record.fd))
-        if PAGES not in self._bound:
+        if PAGES not in self._bound:  # `PAGES` names the socket of the web console.
             remove_socket_id(run_dir)
 
     def bind_missing(self, addresses: Mapping[str, Address]) -> frozenset[str]:

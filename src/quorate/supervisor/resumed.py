@@ -19,7 +19,7 @@ def main(path: str) -> Callable[[], int]:
     """Build the new supervisor from the handover file at `path`, and return its `run` method. If this raises, it can
     safely be retried.
     """
-    warning = builds.pin_to_copy()
+    warning = builds.pin_to_copy()  # Import only from a copy of the installed files from now on.
     inherited = handover.read_handover(Path(path))
     config = Path(inherited.config)
     node_settings = kept_settings.node_settings(config)

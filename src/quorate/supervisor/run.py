@@ -126,7 +126,7 @@ def run_node(config: str | None) -> int:
     last_exit.clear(paths.run)
     realtime.name_process("quorate")
     log = Log(node_settings.node, "supervisor", node_settings.log_file)
-    if warning := builds.pin_to_copy():
+    if warning := builds.pin_to_copy():  # Import only from a copy of the installed files from now on.
         log.write("warning", "settings", {"advice": warning})
     for warning in node_settings.warnings():
         log.write("warning", "settings", {"advice": warning})

@@ -1,8 +1,12 @@
-"""The supervisor's part in `quorate reload`.
+"""The supervisor's part in `quorate reload`, which puts a newly installed version into use on a running node.
 
 On a request, the running supervisor tests the installed version (`trial`) and then execs it (`handover`). The new
 supervisor continues the reload by replacing the other processes (`Replacement`). Each step is reported to the waiting
 command (`reloading`). Any failure before the exec leaves everything unchanged.
+
+A child is either a program, which is executed separately, or a fork of the supervisor. The successor of a program is
+started with the option `WAIT`: it loads, but opens nothing until it gets `START_SIGNAL`. The feeder is the child that
+feeds the watchdog, and has the name "watchdog".
 """
 
 from __future__ import annotations
@@ -55,7 +59,9 @@ class Replacement:
     """Replaces the processes of the previous supervisor. Call `advance(now)` every `POLL_NS` until `is_finished`.
 
     `step` names the process that is being replaced, and `problems` lists what failed. While `is_between_engines` is
-    true, the old engine has been stopped and the new one is waiting for its `START_SIGNAL` signal. That step must be completed.
+    true, the old engine has been stopped and the new one is waiting for `START_SIGNAL`. That step must be completed.
+
+    `liveness` reads the record in which the manager publishes its PID, its liveness timestamp and its view.
     """
 
     def __init__(self, children: dict[str, Child], start_child: Callable[[Child], None], liveness: StampReader) -> None:
@@ -90,6 +96,7 @@ class Replacement:
             elif name == "manager":
                 yield from self._replace_manager()
             elif name == "watchdog":
+                # The signal tells the old feeder that its successor is listening.
                 yield from self._replace_program(name, HANDOVER_SIGNAL)
             elif name.startswith("disk-"):
                 yield from self._replace_program(name)
@@ -119,6 +126,7 @@ class Replacement:
         yield from self._replace_program("engine")
         if self._is_new("engine"):
             yield from self._wait_until(lambda: not self._view(), _ENGINE_LOSS_NOTICED_NS)
+            # Wait until all members of the old view are back.
             yield from self._wait_until(lambda: not old_view & ~self._view(), _REJOIN_NS)
 
     def _replace_manager(self) -> _Steps:
@@ -146,7 +154,9 @@ class Replacement:
         """Replace one separately executed program. `stop_signal` asks the old process to exit."""
         old_child = self._children[name]
         assert isinstance(old_child.program, list)
+        # With `--tolerant`, the engine keeps running even if none of its links can be opened.
         program = [*old_child.program, "--tolerant"] if name == "engine" else old_child.program
+        # `is_final`: it is not restarted if it exits.
         successor = Child(name, [*program, WAIT], is_final=True, standby_for=name)
         self._children[_SUCCESSOR_PREFIX + name] = successor
         self._start_child(successor)
@@ -225,7 +235,8 @@ class ReloadCoordinator:
         if self._inherited is not None:
             for record in self._inherited.children:
                 child = children.get(record.name)
-                # It is already running, so it is not in the list, but it is our child.
+                # Corosync is already running, so the new list of children lacks it. It is still a child of this
+                # process.
                 if child is None and record.name == "corosync":
                     child = children[record.name] = Child(record.name, record.program)
                 elif child is None:  # The current settings do not need it.

@@ -1,9 +1,9 @@
 """The supervisor: the parent process that starts, monitors and restarts the cluster processes of one node.
 
-It first starts the engine (messaging), the disk processes and the watchdog feeder. They are separate programs, so they
-stay small. It then imports the modules that the others share, and forks the scheduler worker, the manager (the main
-cluster process), the tool server and the peer RPC service ("courier"). These start in milliseconds and share memory
-pages.
+It first starts the engine (messaging), the processes of the quorum disks, and the feeder, which feeds the watchdog.
+They are separate programs, so they stay small. It then imports the modules that the others share, and forks the
+scheduler worker, the manager (the main cluster process), the tool server and the peer RPC service ("courier"). These
+start in milliseconds and share memory pages.
 
 A child that exits is restarted, at once the first time and then with growing delays. A manager whose liveness timestamp
 is too old is killed first. Services keep running in the meantime, and the new manager adopts them.
@@ -16,8 +16,9 @@ keeps running.
 On a reload, the supervisor execs the installed version in the same process (`succession`). The children keep running
 and are replaced one at a time.
 
-If the supervisor is killed, so are its children (parent-death signal), so nothing runs unsupervised. Only a feeder
-without a watchdog stays, because nothing else would keep the node's promise to self-fence.
+If the supervisor is killed, so are its children (parent-death signal), so nothing runs unsupervised. There is one
+exception. The other nodes rely on this node to self-fence when it is cut off. On a node without a watchdog device only
+the feeder can do that, so there it keeps running.
 
 SIGTERM is a clean shutdown: the manager moves all services off the node, and then the engine announces that it is
 leaving. A second SIGTERM leaves the services running, and a third kills the processes. In those cases an armed watchdog
@@ -52,10 +53,10 @@ from .listeners import Listeners
 from .notify import Notifier
 from .succession import ReloadCoordinator
 
-EXIT_LEFT = 0
+EXIT_LEFT = 0  # The node has left the cluster.
 EXIT_NOT_EMPTIED = 3  # A manager's exit code: it has left the cluster, but services may still be running.
 EXIT_INTERNAL = 70
-EXIT_NODE = 75
+EXIT_NODE = 75  # The node had to go down.
 EXIT_CONFIGURATION = 78
 
 _EXIT_REASONS = {EXIT_INTERNAL: "the manager failed repeatedly", EXIT_NODE: "the node had to go down"}
@@ -66,12 +67,13 @@ _CHECK_INTERVAL_NS = 500 * MILLISECOND
 _STARTING_NS = 30 * SECOND  # The time limit for a manager that has not written a liveness timestamp yet.
 _OOM_SCORE = -900  # For the supervisor and the engine, so that the OOM killer picks other processes first.
 _SHUTDOWN_WAIT_NS = 2 * SECOND  # The time that the engine gets to announce that it is leaving.
-_SPARE_ENGINE = "spare engine"
+_SPARE_ENGINE = "spare engine"  # The key in `_children` of the next engine, while it waits on standby.
 # The time that an engine gets to announce that it is leaving when another engine replaces it.
 _ENGINE_EXIT_NS = 800 * MILLISECOND
 _FORKS_THAT_OPEN_THE_LOG = ("scheduler", "courier", "store")
 # These reopen the log on SIGHUP.
 _CHILDREN_THAT_OPEN_THE_LOG = ("engine", "manager", "watchdog", *_FORKS_THAT_OPEN_THE_LOG)
+# The supervisor exits if the manager fails more often than this within `_MANAGER_FAILURES_NS`.
 _MANAGER_FAILURES_MAX = 5
 _MANAGER_FAILURES_NS = 60 * SECOND
 
@@ -109,6 +111,7 @@ class Supervisor:
         self._log = log
         self._shared_modules = shared_modules
         self._run_dir = places.places(node_settings).run
+        # Reads the manager's liveness timestamp.
         self._liveness = StampReader(places.places(node_settings).stamp)
         self._stall_ns = node_settings.manager_stall_ms * MILLISECOND
         # The end of the supervisor's last own pause. Earlier silence of the manager does not count.
@@ -117,7 +120,7 @@ class Supervisor:
         self._signals: list[int] = []
         self._stop_signals = StopSignals()
         self._stop_signal: StopSignal | None = None  # The last one received.
-        self._stop_count = 0
+        self._stop_count = 0  # How many stop signals have been received.
         self._exit_code: int | None = None  # The supervisor's exit code, once it has decided to exit.
         self._is_emptied = False  # The manager's last exit code said that no service runs here.
         self._wakeup_reader, self._wakeup_writer = socket.socketpair()
@@ -271,7 +274,7 @@ class Supervisor:
 
     def _on_child_exited(self, child: Child, status: int, now: int) -> None:
         child.exit_code = code = os.waitstatus_to_exitcode(status)
-        if child.is_final:
+        if child.is_final:  # It is not to be restarted.
             return
         if child.is_restart_requested:
             child.is_restart_requested, child.start_at = False, now
@@ -297,6 +300,7 @@ class Supervisor:
             {"child": f"The {child.name}", "how": exit_reason, "delay_ms": str(delay_ns // MILLISECOND)},
         )
         if child.name == "engine" and isinstance(child.program, list) and "--tolerant" not in child.program:
+            # The restarted engine keeps running even if none of its links can be opened.
             child.program.append("--tolerant")
         if child.name == "manager":
             if "scheduler" in self._children:  # It may still be working for the manager that has exited.
@@ -370,7 +374,8 @@ class Supervisor:
                 child.is_restart_requested = True
                 send_signal(child.pid, signal.SIGTERM)
         for name in new_children.keys() - self._children.keys():
-            # The first arbiter needs a feeder. The feeder stays when the last arbiter is removed.
+            # The first arbiter (external tie-breaker) needs a feeder. The feeder stays when the last arbiter is
+            # removed.
             if restarts_on_settings_change(name) or name == "watchdog":
                 self._children[name] = new_children[name]
                 self._start_child(new_children[name])
@@ -422,6 +427,7 @@ class Supervisor:
             del self._children[_SPARE_ENGINE]
             spare = None
         if spare is None and switch.next_engine:
+            # With `WAIT`, the engine loads but opens nothing until it gets `START_SIGNAL`.
             program = [*switch.standby_program(), "--tolerant", WAIT]
             spare = self._children[_SPARE_ENGINE] = Child(
                 "engine", program, is_final=True, standby_for=switch.next_engine
@@ -473,8 +479,8 @@ class Supervisor:
                 os.execv(child.program[0], child.program)
             name = {"manager": "quorated"}.get(child.name, f"quorate-{child.name}")
             realtime.name_process(name, *sys.argv[1:])
-            # These call it themselves later: the tool server forks again, and the others are confined, before they may
-            # have threads.
+            # `keep_small` starts a thread that releases free memory. Some children call it later themselves: the tool
+            # server must fork again before it has threads, and the unprivileged children must first be confined.
             if child.name not in (
                 "tools",
                 *UNPRIVILEGED_LOGS,
@@ -510,6 +516,7 @@ class Supervisor:
             if child.name == "watchdog":
                 is_graceful = is_graceful and self._is_emptied or self._exit_code == EXIT_CONFIGURATION
             if child.name == "watchdog" and not is_graceful:
+                # This tells the feeder that its supervisor is gone while services may still be running.
                 send_signal(child.pid, ORPHANED_SIGNAL)
                 child.pid = 0
             send_signal(child.pid, signal.SIGTERM if is_graceful else signal.SIGKILL)

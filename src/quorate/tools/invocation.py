@@ -185,7 +185,8 @@ def write_private(path: str, data: str | bytes) -> None:
 def private_opener(path: str, flags: int) -> int:
     """Open a file that only its owner may read; for use as the `opener` of `open`.
 
-    It goes through `open_file`, because root's shadow configurations are in a directory that hacluster owns.
+    Root's shadow configurations are in a directory that hacluster owns. The file is therefore opened with `open_file`,
+    which refuses another user's link if it leads root to a file that this user does not own.
     """
     from quorate.checks.links import open_file  # imported late, because most commands write no file
 

@@ -19,7 +19,7 @@ from quorate.model.masked_urls import mask_urls
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
 
-HIDDEN = MASKED
+HIDDEN = MASKED  # the text that replaces a masked value; HIDDEN and MASKED are the same constant
 PATTERN_CHARACTERS_MAX = 200
 NAMES_MAX = 500  # the most names that are counted separately
 NAME_CHARACTERS_MAX = 64
@@ -150,8 +150,10 @@ class SecretMasker:
         return _TAG_VALUE.sub(mask_attribute, match[0])
 
     def _mask_value(self, name: str, value: str) -> str:
-        """Return the replacement for a value, and count it. An empty or masked value, or a marker that it is stored
-        elsewhere, is kept.
+        """Return the replacement for a secret value, and count the value under `name`.
+
+        Three kinds of value are returned unchanged and are not counted: an empty one, one that is already masked, and
+        one that begins with `MARK` (`lrm://`, the placeholder for a secret that is stored outside the CIB).
         """
         unquoted_value = value.strip(_QUOTES)
         if unquoted_value in ("", HIDDEN) or unquoted_value.startswith(MARK):

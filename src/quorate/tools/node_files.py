@@ -96,7 +96,8 @@ def is_running(settings: Settings) -> bool:
 def has_exited(settings: Settings) -> bool:
     """Return whether this node's stack has exited completely, so that it can be started again.
 
-    The manager exits before the supervisor does, so the supervisor's lock is checked as well.
+    The supervisor is the process that starts and watches the stack's other processes. It exits after the manager, so
+    its lock file is checked as well as the manager's socket.
     """
     try:
         descriptor = os.open(os.path.join(settings.run_dir, "supervisor.lock"), os.O_RDONLY | os.O_CLOEXEC)

@@ -1,9 +1,17 @@
 """The commands `quorate status` and `quorate links`, which show the state of the stack itself (crm_mon shows the
 resources).
 
-One reply from the manager (the node's cluster daemon) holds the membership, the quorum, the heartbeat links and the
-partition's "rights": its permissions to keep resources running, fence, write and take over resources. The exit code is
-0 if this node has quorum and every link is up, 1 if not, and 102 if the cluster is not running on this node.
+All data comes from one reply of the manager (the node's cluster daemon). The exit code is 0 if this node has quorum and
+every link is up, 1 if not, and 102 if the cluster is not running on this node.
+
+Terms:
+- engine: the membership layer, which is either quorate's own or Corosync.
+- view: one agreed membership. A node that is `in_view` is up.
+- epoch: a number that grows with each view.
+- rights: the partition's permissions to keep resources running, fence, write and take over resources.
+- promise: a node's commitment to self-fence.
+- polled service: a service whose exit is noticed only by its next monitor.
+- headline: a warning from the health check. A banner is a warning from the manager.
 """
 
 from __future__ import annotations

@@ -1,7 +1,11 @@
-"""Client for the local peer RPC service (`courier`), through which commands send requests to other nodes.
+"""Client for the local peer RPC service (called `courier` in the code), through which commands send requests to other
+nodes.
 
-Each call sends one request and waits for one reply, with a timeout. The module also uses these calls to change secrets
-(parameter values that are stored on the nodes instead of in the CIB) on all nodes.
+Each call sends one request (a `Work`) and waits for one reply, with a timeout. The reply holds one answer for each
+node. A `nodes` argument of None means all nodes.
+
+The module also uses these calls to change secrets on all nodes. A secret is a parameter value that is stored on the
+nodes instead of in the CIB. Its `changed_at` field is its version.
 """
 
 from __future__ import annotations
@@ -24,9 +28,11 @@ from .failure import CommandFailed, Exit
 
 RETRY_SECONDS = 20.0  # how long to retry; a membership change may take this long
 _PAUSE_SECONDS = 0.5
+# message codes of the answers that mean "the node left" and "the node did not answer in time"
 _LOST_ANSWER_REASONS = (peer_requests.WENT_AWAY.code, "errands.late")
 _RETRY_EXIT_CODES = (Exit.TIMEOUT, Exit.PROTOCOL)
-# added to the socket timeout: the service itself replies in time, naming the nodes that did not
+# Added to the socket timeout. When the request's own timeout expires, the service still sends a reply that names the
+# nodes that did not answer, and that reply must have time to arrive.
 _MARGIN_SECONDS = 10.0
 _UNCHANGED = peer_requests.encode(0)  # the answer of a node that did not store a secret
 
@@ -93,6 +99,7 @@ def _find_refusals(
             change.value
         ]:
             refusals[node] = peer_requests.refusal_answer(
+                # SUPERSEDED is the message code for a change that a node has not accepted
                 say(SUPERSEDED, parameter=change.parameter, resource=change.resource)
             )
     return refusals

@@ -41,13 +41,17 @@ from .failure import CommandFailed, Exit
 from .invocation import INPUT_BYTES_MAX, Invocation, Terminal
 from .workers import WorkerPool
 
-CALLS_MAX = TOOLS.limits[CONNECTIONS].root  # concurrent calls; further ones wait to be accepted
+# The most concurrent calls; further ones wait to be accepted. `TOOLS` is this socket's entry in the authorization
+# table.
+CALLS_MAX = TOOLS.limits[CONNECTIONS].root
 CALL_BYTES_MAX = 4 * 1024 * 1024
 OUTPUT_BYTES_MAX = 128 * 1024 * 1024
 FLUSH_BYTES = 32 * 1024
 CLIENT_TIMEOUT_SECONDS = 60.0  # a client that neither reads nor writes for this long is dropped
 UMASK = 0o022  # this process's umask; a caller with a different one writes its files itself
-SHUTDOWN_GRACE_SECONDS = 4.0  # time for running calls to finish at shutdown; the supervisor waits five seconds
+# Time for running calls to finish at shutdown. The supervisor (the process that starts and restarts this server) waits
+# five seconds.
+SHUTDOWN_GRACE_SECONDS = 4.0
 FRAME_TIMEOUT_SECONDS = 30.0  # time limit for receiving one frame; for the call frame it counts from the connection
 SOCKET_NAME = "tools.sock"
 _CREDENTIALS = struct.Struct("iII")
@@ -68,7 +72,9 @@ def installed_version() -> tuple[int, int]:
 _FINGERPRINT_FILE = os.path.join(_build.installed_directory(), "__init__.py")
 _LOADED_VERSION = (
     installed_version()
-)  # the supervisor imports this module at startup, and a restarted server is a fork of the supervisor
+    # The version of the code that is loaded. The supervisor imports this module at startup, and a restarted server is a
+    # fork of the supervisor, so the value also holds after a restart.
+)
 
 
 class CallerDisconnected(Exception):
@@ -232,10 +238,10 @@ class Server:
     """The tool server.
 
     The constructor takes these callbacks:
-    - `run` executes one command (`cli.execute`).
+    - `run` executes one command (`pacemaker_commands.execute`).
     - `needs_client` returns whether only the client itself can run a call.
     - `is_allowed` returns whether a UID is served.
-    - `needs_worker` returns whether a call is long-running and belongs in the worker pool.
+    - `needs_worker` returns whether a call is long-running and belongs in the pool of worker processes.
     """
 
     def __init__(
@@ -327,7 +333,7 @@ class Server:
         if not self._is_allowed(uid) or installed_version() != _LOADED_VERSION or self._needs_client(call):
             channel.send_run_locally()
             return
-        # the time zone is process-wide, so another one needs a worker
+        # the time zone is process-wide, so a caller with a different time zone needs a worker process
         if self._needs_worker(call) or call.environ.get("TZ") != os.environ.get("TZ"):
             if self._pool is None or not self._pool.hand_over(connection, body):
                 channel.send_run_locally()

@@ -54,7 +54,8 @@ class WorkerPool:
     def hand_over(self, connection: socket.socket, body: bytes) -> bool:
         """Pass a call to the fork server, and return whether it was accepted.
 
-        If it was not (the body is too long, or the fork server is gone), the caller must run it itself.
+        A call is not accepted if its body is too long or the fork server is gone. The client must then run the command
+        itself.
         """
         if len(body) > _BODY_BYTES_MAX:
             return False

@@ -201,7 +201,9 @@ def test_the_console_and_the_api_say_first_what_all_say_first(name: str) -> None
 def test_what_the_manager_warns_of_comes_with_its_code() -> None:
     said = say("manager.scheduler-fails", node="n1", error="passwd=hunter2")
     other = say("manager.vetoed")
-    found = read(reply(TAKEN_OVER, banners=(in_words(said), in_words(other), "OLD WORDS"), banner_messages=(said, other)))
+    found = read(
+        reply(TAKEN_OVER, banners=(in_words(said), in_words(other), "OLD WORDS"), banner_messages=(said, other))
+    )
     assert found.verdict.code == "cluster.warned" and "THE SCHEDULER IS FAILING on n1" in found.verdict.text
     assert [(each.code, each.level) for each in found.notes] == [("manager.vetoed", "warning"), ("", "warning")]
     assert isinstance(found.notes[0].said, Sentence) and found.notes[1].text == "OLD WORDS"

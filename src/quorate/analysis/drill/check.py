@@ -41,7 +41,8 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
 
     services: tuple[DrilledService, ...]
     nodes: tuple[str, ...]
-    problems: tuple[ReadinessProblem, ...] = msgspec.field(name="lacks")  # what each node lacks to start the services
+    # what each node lacks to start the services; the code calls one such problem a `lack`
+    problems: tuple[ReadinessProblem, ...] = msgspec.field(name="lacks")
     unchecked: tuple[str, ...] = msgspec.field(name="unseen")  # what could not be inspected, with the node
     at: int  # when the check started, in seconds since the epoch
     took_s: float
@@ -62,6 +63,7 @@ def check_readiness(
     """Ask the nodes whether they could start the services. Raises CommandFailed."""
     started_at, now = _now(), int(time.time())
     services = find_services(cib, now, service_names)
+    # the nodes whose cluster daemon (`manager`) runs and has the cluster's replicated state (`synced`)
     online_nodes = [node for node in status.nodes if node.manager and node.synced]
     unchecked = [
         f"{node.name}: its release is too old to answer; upgrade it"
@@ -71,7 +73,7 @@ def check_readiness(
     unchecked += [f"{node.name}: it is not in the cluster" for node in status.nodes if node not in online_nodes]
     nodes = tuple(node.name for node in online_nodes if node.supports_drills)
     parts = tuple(dict.fromkeys(part for service in services for part in service.parts))
-    salt = os.urandom(32)
+    salt = os.urandom(32)  # random; the nodes use it for the digests in their replies
     answers = (
         _ask_nodes(
             environ, {node: CouldStart(services=parts, salt=salt) for node in nodes}, INSPECT_TIMEOUT_S, unchecked
@@ -80,6 +82,7 @@ def check_readiness(
         else {}
     )
     answers = {node: _without_banned(answer, services) for node, answer in answers.items()}
+    # Ask each node about the things that another node found and that it did not report itself.
     follow_ups = {
         node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_questions(answers).items()
     }
@@ -110,6 +113,7 @@ def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
         for report in answer.services.values():
             for fact in report.facts if report.is_active else ():
                 protocol, _, port = fact.name.partition(" ")
+                # a fact of the kind "serves" is a socket on which the service listens
                 if fact.kind == "serves" and protocol == "tcp" and not port.startswith(("127.", "::1 ")):
                     yield int(port.rpartition(" ")[2])
 

@@ -106,8 +106,8 @@ def current_node(cib: Cib, now: int, service: DrilledService) -> str | None:
 def intermediate_node(before: Cib, cib: Cib, service: DrilledService, home: str) -> str | None:
     """Return the node that took over the whole service since the CIB `before` and has already given it back, or None.
 
-    This happens if the home node reboots quickly. The history keeps only the last action, so a primitive that was
-    stopped without a failure must have run on that node.
+    This happens if the home node reboots quickly. The operation history keeps only the last action, so the start may no
+    longer be in it. But a primitive that was stopped on a node without a failure must have run there.
     """
     operations = {"promote", "demote"} if service.is_promotable else {"start", "stop"}
     for node in (name for name in service.nodes if name != home):
@@ -247,7 +247,9 @@ def move_objections(
         yield f"no other node can run {service.id} at present; `quorate explain {service.id}` says why"
     elif settings is not None:
         # what the cluster would lose without `home`
+        # what the cluster would lose without `home`
         cost = impact_of_leaving(cib, status, settings, (home,), now)
+        # the result depends on arbiters (third parties that help to decide quorum), so test which of them answer
         if cost.arbiters:
             cost = impact_of_leaving(cib, status, settings, (home,), now, silent_arbiters=faulty_arbiters(settings))
         if not cost.is_harmless:

@@ -1,7 +1,10 @@
 """Formats the output of `quorate drill`: the result of a readiness check, and the report of a drill (a test failover).
 
-A readiness check compares the nodes without starting anything. Each `Lack` in its result is a problem that could keep a
-node from starting a service.
+A readiness check compares the nodes without starting anything. Each `ReadinessProblem` in its result could keep a node
+from starting a service. The code and the JSON output call such a problem a `lack`, and its field `said` is its
+localized description.
+
+A drill has two steps: the failover to another node ("take-over"), and the return to the original node.
 """
 
 from __future__ import annotations
@@ -109,6 +112,7 @@ def format_seconds(ms: int) -> str:
 
 
 def format_row(step: DrillStep) -> tuple[str, ...]:
+    """Return the cells of one step's table row, in the order of `_COLUMN_TITLES`."""
     label = "takeover" if step.kind == "take-over" else "return"
     return (
         label,

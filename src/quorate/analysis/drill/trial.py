@@ -1,9 +1,12 @@
 """Runs a drill (a test failover): moves a service to another node, measures the outage that a client sees, and moves it
-back.
+back. The class that runs one drill is `Trial`.
 
 The service's *home* is the node on which it ran before. The whole round trip is a single location constraint
-(`model/cib/detour`), which is committed before anything moves. The service therefore returns home even if this program,
-its node or the DC dies at any point. Beyond that, this program only measures, and shortens the waits.
+(`model/cib/detour`), whose rules prefer the target node until a deadline and the home node afterwards. It is committed
+before anything moves. The service therefore returns home even if this program, its node or the DC dies at any point.
+After the commit, this program only measures, and brings the return forward so that nobody has to wait for the deadline.
+
+In a *hard* drill, the fence device cuts the power of the home node, and the service fails over because of that.
 """
 
 from __future__ import annotations
@@ -140,7 +143,8 @@ class ProbingClient:
                     == 0
                 )
             except NotChecked:
-                # the command already rejects such a program with a reason, so it must have changed since
+                # `quorate drill` has already refused a program that an untrusted user can modify, so the program must
+                # have changed since that check
                 return False
         return all(self._can_connect(address, port) for address, port in self._targets)
 

@@ -1,9 +1,15 @@
 """Extracts the facts about incidents from one node's recording, for `quorate explain`.
 
-A recording holds all inputs of the node's manager daemon, and a `Fact` is one relevant event, such as a lost node or a
-fencing. The facts come from the entries of the replicated log, and from the views (memberships) and link states that
-the engine (the group communication layer) reports. Every member receives all log entries, so the recording of any node
-that was present covers all nodes.
+Terms:
+- manager: a node's main cluster daemon.
+- engine: the group communication layer, which has the role of Corosync.
+- view: a membership, as the engine reports it.
+- recording: the log of all inputs of a node's manager. It consists of *segments* (files). Each segment has a header
+  (`opening`) with a *checkpoint*, a saved state of the manager. The code calls one recorded input a `moment`.
+- `Fact`: one relevant event, such as a lost node or a fencing.
+
+The facts come from the entries of the replicated log, and from the views and link states that the engine reports. Every
+member receives all log entries, so the recording of any node that was present covers all nodes.
 """
 
 from __future__ import annotations
@@ -47,18 +53,18 @@ class FactReader:
 
     def __init__(self) -> None:
         self._node_names: dict[int, str] = {}
-        self._members: tuple[int, ...] = ()
+        self._members: tuple[int, ...] = ()  # the ids of the nodes whose manager is in the current view
         self._nodes_shutting_down: set[str] = set()
         self._boot_ids: dict[str, str] = {}  # boot ids by node name
         self._rejoined_at: dict[str, int] = {}  # nodes that have rejoined the view, and when
         self._lost_at: dict[str, int] = {}
         # For each peer: when it fell silent, and whether its machine still answered.
         self._link_failures: dict[int, tuple[int, bool]] = {}
-        self._token_ns = 0
+        self._token_ns = 0  # the token timeout: how long a node may be silent before it counts as lost
         self._local_node = ""
         self._last_event_at = 0
         self._cib: Cib | None = None
-        self._envelopes = Envelopes()
+        self._envelopes = Envelopes()  # unpacks the log entries from the messages that the engine delivers
         self._mtu_history = MtuHistory()
         # (node, boot id) that a device has confirmed as fenced -> the id of the fencing
         self._confirmed_fencings: dict[tuple[str, str], str] = {}
@@ -67,8 +73,10 @@ class FactReader:
         self.starts_healthy = True  # everything that should run was running at the start of the first segment
 
     def read_all(self, segments: Iterable[RecordingSegment]) -> list[Fact]:
-        """Return the facts of all segments, corrected in hindsight: a fencing after which the node kept running gets
-        the reason `RAN_ON`.
+        """Return the facts of all segments, corrected in hindsight.
+
+        If a fence device confirmed a fencing although the node kept running, the fact of that fencing gets the reason
+        `RAN_ON`.
         """
         facts = [fact for segment in segments for fact in self.read_segment(segment)]
         return [
@@ -80,7 +88,8 @@ class FactReader:
         self._local_node = segment.opening.node
         try:
             manager = restore(segment.opening.checkpoint)
-        except CheckpointError:  # from another release; the nodes identify themselves when they meet
+        # the checkpoint is from another release; the node names are then learned from the nodes' `Hello` messages
+        except CheckpointError:
             manager = None
         if manager is not None:
             yield from self._on_checkpoint(manager, segment.opening.wall_ns)
@@ -94,7 +103,8 @@ class FactReader:
                     yield from self._on_engine_event(at, event.event)
                 elif isinstance(event, ev.Started):
                     yield from self._on_manager_started(at, event.boot_id)
-            # A wall-clock event belongs to the next event, which may be the start after a boot.
+            # A wall-clock event only gives the time of the event after it, which may be the manager's start after a
+            # boot. So it does not count as the last event before that boot.
             if moment.kind != moments.kind_of(ev.WallClock):
                 self._last_event_at = at
 
@@ -167,6 +177,7 @@ class FactReader:
             if node_id not in view.members and name not in self._nodes_shutting_down:
                 silent_at, has_engine_exited = self._link_failures.get(node_id, (0, False))
                 is_recent = at - silent_at < LINK_FAILURE_WINDOW_NS
+                # `view.nodes` has the nodes whose heartbeats are heard, even if their manager has left
                 is_alive = node_id in view.nodes or (is_recent and has_engine_exited)
                 last_healthy_at = at if is_alive else (silent_at if is_recent else at) - self._token_ns
                 self._lost_at[name] = at
@@ -199,7 +210,7 @@ class FactReader:
             if (
                 isinstance(message, entries.FenceResult)
                 and message.confirmed
-                and not message.void
+                and not message.void  # a result is void if a newer boot id of the target arrived first
                 and message.action != "on"
             ):
                 if self._cib is None or stops_node_immediately(self._cib, message.device):
@@ -209,6 +220,9 @@ class FactReader:
             yield from facts_of(at, message, {str(number): name for number, name in self._node_names.items()})
 
     def _on_hello(self, at: int, message: entries.Hello) -> Iterator[Fact]:
+        """Handle the message with which a node's manager introduces itself. If it has the boot id that a device
+        confirmed as fenced, the node never went down.
+        """
         self._node_names[message.node_id] = message.node
         previous_boot = self._boot_ids.get(message.node)
         self._boot_ids[message.node] = message.boot_id
@@ -236,8 +250,8 @@ class FactReader:
     def _on_change(self, at: int, message: entries.Change) -> Iterator[Fact]:
         """Apply a change to the CIB, and yield the new configuration as a fact.
 
-        This fact precedes that of the change itself, so that a stop that the change requests does not count as an
-        outage.
+        The caller yields the fact about the change itself after this one. With that order, a stop that the change
+        requests does not count as an outage.
         """
         if self._cib is None:
             return

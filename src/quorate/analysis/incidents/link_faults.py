@@ -13,9 +13,10 @@ _DIAGNOSIS_TTL_NS = 5 * group.DIAGNOSIS_INTERVAL_NS // 2  # the engine repeats a
 
 
 class MtuHistory:
-    """Tracks the link faults that the nodes have published, and the recording node's own diagnoses.
+    """Tracks the link faults that each node has published in a node attribute, and those that the recording node's own
+    engine (its group communication layer) has diagnosed.
 
-    The latter are needed because a broken path may not deliver the attribute.
+    The diagnoses are needed too, because the update of the attribute may not get through a broken path.
     """
 
     def __init__(self) -> None:
@@ -27,6 +28,7 @@ class MtuHistory:
 
     def on_diagnosis(self, at: int, diagnosis: group.Diagnosis, peer: str) -> None:
         link = diagnosis.link or ""
+        # a measured MTU limit on the path, or large heartbeats that do not arrive
         if diagnosis.code in (link_faults.SMALL_MTU, link_faults.LARGE_LOST):
             self._diagnosed_faults[diagnosis.code, link, peer] = (
                 at,

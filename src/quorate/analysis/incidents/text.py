@@ -1,9 +1,15 @@
 """Formats an incident for `quorate explain --incident`.
 
-The output says whether the incident is over, and has a timeline with one line per step, the outages, and a one-line
-summary of the chain of events. An incident is a chain of related `Fact`s, which are events taken from one node's
-recording of its inputs. A node's *promise* is its guarantee to stop its services or self-fence within a known time
-after it loses contact.
+The output says whether the incident is over. It then has a timeline with one line per step, the outages, and a one-line
+summary of the chain of events.
+
+Terms:
+- `Fact`: one event, taken from the recording of one node's inputs. Its field `why` is the reason or another detail as
+  text, and `by` is the user, node or fence device that acted.
+- incident: a chain of related facts.
+- outage (`Interruption`): a period in which a service did not run. `since` is when the service was last known to work,
+  `noticed` is when it was first known to be down, and `until` is when the outage ended (None if it has not).
+- promise: a node's guarantee to stop its services or self-fence within a known time after it loses contact.
 """
 
 from __future__ import annotations
@@ -35,6 +41,7 @@ _PAST_TENSE = {
     "migrate_to": "left by migration",
     "migrate_from": "came by migration",
 }
+# the text for each kind of event by which a node notices at once that a service has failed
 _EVENT_TEMPLATES = {
     "process": "a process of {resource} ended on {node}",
     "unit": "the systemd unit {name} of {resource} ended on {node}",
@@ -139,8 +146,8 @@ def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
 
 
 def _without_unused_delay(fact: Fact, incident: Incident) -> Fact:
-    """Return a fencing fact without its delay if the node was fenced before the delay ended, because that wait explains
-    nothing.
+    """Return a fencing fact without its fencing delay if the node was fenced before the delay ended. In that case the
+    delay did not hold anything up, so the timeline should not mention it.
     """
     if fact.kind is not FactKind.FENCING:
         return fact
@@ -192,6 +199,7 @@ def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
             )
             delay_suffix = delay_text if fact.delay > 0 else ""
             return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{delay_suffix}"
+        # the device confirmed the fencing, but the node kept running
         case FactKind.FENCED if fact.why == RAN_ON:
             return f"the device {fact.by} REPORTED THAT {fact.node} IS OFF, BUT {fact.node} KEPT RUNNING"
         case FactKind.FENCED if fact.by == WATCHDOG:
@@ -282,6 +290,7 @@ def _service_label(outage: Interruption) -> str:
 
 
 def _has_uncertain_start(outage: Interruption) -> bool:
+    """Return whether the outage may have begun noticeably earlier than it was detected."""
     return outage.noticed - outage.since > OUTAGE_TOLERANCE_NS
 
 

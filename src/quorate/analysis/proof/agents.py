@@ -30,7 +30,7 @@ from .times import ActionDurations
 
 FAILS, HANGS = "fails", "times out"
 NO_OP_NS = 20 * MILLISECOND  # the duration of an action that has nothing to do
-# Agents whose demote succeeds even if the database has died. Those of mysql and redis fail.
+# Agents whose demote succeeds even if the database has died. The demote of mysql and redis fails in that case.
 AGENTS_THAT_DEMOTE_WHEN_DEAD = (
     "pgsql",
     "pgsqlms",
@@ -50,6 +50,7 @@ class ConfiguredAgents(SimulatedAgents):
     def __init__(
         self, between: Callable[[int, int], int], services: Mapping[str, ProvedService], times: ActionDurations
     ) -> None:
+        """Create the agents. `between(low, high)` returns a random integer in that range."""
         super().__init__(between)
         self._services = services
         self._times = times

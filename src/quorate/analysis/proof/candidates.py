@@ -1,13 +1,19 @@
 """Proposes candidate remedies for a fault that ends badly in `quorate prove`, which simulates faults on a cluster's own
 configuration.
 
-A `Verdict` is the outcome of one simulated fault, and a `Proof` is the result of the whole run. The most likely
-candidates come first, each as lines that an administrator would type. A candidate is only a guess: `remedies` simulates
-it to find out whether it helps. An arbiter is a third party, such as a quorum disk, that decides which partition may
-continue.
+Terms:
+- `Verdict`: the outcome of one simulated fault.
+- `Proof`: the verdicts of all faults.
+- candidate: a change that may help, as lines that an administrator would type. It is only a guess: the module
+  `remedies` simulates it to find out whether it helps.
+- arbiter: a third party, such as a quorum disk, that decides which partition may continue.
+- promise: a node's guarantee to self-fence within a known time after it loses contact.
 
-The simulation does not know what one service needs from another, or that a machine has two power supplies. So no
-candidate may let a service run without its data, or fence a node with one device where two are configured.
+The most likely candidates come first.
+
+The simulation does not know what one service needs from another, or that a machine has two power supplies, so it would
+not reject a candidate that ignores this. Therefore no candidate may let a service run without its data, or fence a node
+with one device where two are configured.
 """
 
 from __future__ import annotations
@@ -39,7 +45,7 @@ from .shifted_status import fail_counts
 from .verdicts import FaultOutcome, Verdict
 
 FENCING_MS = 30_000  # a generous estimate of how long a fence device may need
-LONG_MONITOR_MS = 60_000
+LONG_MONITOR_MS = 60_000  # a monitor interval of this length or more is worth shortening
 _FENCE_TIMEOUT_OPTIONS = ("pcmk_reboot_timeout", "pcmk_off_timeout")
 _SHORTAGE_PATTERN = lazy_pattern(r"(?<![^:, ])([^:, ]++): (\d+) needed, (-?\d+) left")
 _MANUAL_MOVE_PREFIXES = ("cli-prefer-", "cli-ban-")
@@ -54,7 +60,8 @@ UNUSED_NETWORK_PREFIX = "203.0.113"  # reserved for documentation, so no cluster
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     """A change that may help against a fault."""
 
-    lines: tuple[str, ...]  # shown to the user; the `crm_candidate` commands among them are executed in the simulation
+    # shown to the user; the `crm` commands among them are executed in the simulation
+    lines: tuple[str, ...]
     simulated_commands: tuple[str, ...] = ()  # the commands to execute instead, if `lines` has placeholders
     settings: Settings | None = None  # the contents of quorate.toml after the other lines are applied
     cleaned_resource: str = ""  # a resource whose failures are cleared
@@ -67,13 +74,13 @@ def is_safe_to_type(candidate: Candidate) -> bool:
 
 
 def command_of(line: str) -> str:
-    """Return the arguments of a `crm_candidate` command line, or "" for any other line."""
+    """Return the arguments of a `crm` command line, or "" for any other line."""
     program, _, command = line.partition(" ")
     return command if program == SHELL else ""
 
 
 def crm_candidate(*commands: str) -> Candidate:
-    """Return a candidate that consists of the given `crm_candidate` commands."""
+    """Return a candidate that consists of the given `crm` commands."""
     return Candidate(lines=tuple(f"{SHELL} {command}" for command in commands))
 
 
@@ -98,6 +105,7 @@ def candidates_for(verdict: Verdict, inputs: Inputs, proof: Proof) -> Iterator[C
     if (
         verdict.outcome is FaultOutcome.UNSAFE
         or needs_fencing
+        # "undefended": with neither fencing nor an arbiter, the service could run on two nodes at once
         or any(cause.kind in ("fencing", "undefended", "blocked") for cause in verdict.down_causes)
     ):
         yield from _fencing_candidates(verdict, cib, settings)
@@ -173,8 +181,9 @@ def _fencing_candidates(verdict: Verdict, cib: Cib, settings: Settings) -> Itera
 
 
 def watchdog_candidate(inputs: Inputs) -> Candidate | None:
-    """Return the candidate that gives the nodes watchdogs, or None if they have them or could not promise to self-fence
-    with them.
+    """Return the candidate that gives the nodes watchdogs.
+
+    Return None if the nodes already have watchdogs, or if no node would make a promise to self-fence even with one.
     """
     settings = inputs.settings
     new_settings = msgspec.structs.replace(
@@ -213,7 +222,9 @@ def _host_list_candidates(devices: tuple[Device, ...], names: tuple[str, ...]) -
 def _quorum_disk_candidates(
     devices: tuple[Device, ...], settings: Settings, enable_commands: tuple[str, ...]
 ) -> Iterator[Candidate]:
-    """If the cluster has an SBD disk, propose using it as a quorum disk, whose poison pills quorate does read."""
+    """If the cluster has an SBD disk, propose a quorum disk for the same purpose. quorate reads the poison pills on a
+    quorum disk, but not those of SBD.
+    """
     if not any(device.agent in SBD_AGENTS for device in devices) or any(
         arbiter.kind == "disk" for arbiter in settings.arbiters
     ):

@@ -1,10 +1,15 @@
 """Generates the fault cases that `quorate prove` simulates: each single fault of nodes, networks, fence devices,
 arbiters and services, and common double faults.
 
-An arbiter is a third party, such as a quorum disk, that decides which partition may continue. In a double fault, a node
-is lost, and so is the device that should fence it or the arbiter that should decide. The faults come from
-`simulation/faults`. Faults of the user's own networks, devices and hosts are methods of `ProvedCluster`, the simulated
-cluster.
+Terms:
+- arbiter: a third party, such as a quorum disk, that decides which partition may continue.
+- manager, engine: a node's main cluster daemon, and its membership and messaging process.
+- double fault: two faults at once. Typically a node is lost together with the device that should fence it, or with the
+  arbiter that should decide.
+
+The generic faults come from `simulation/faults`. Faults of the user's own networks, devices and hosts are methods of
+`ProvedCluster`, the simulated cluster. Its `watch` measures the outages from the call of `watch.begin()`. The codes
+"proving.*" select the descriptions in `model/words/english/proving`.
 """
 
 from __future__ import annotations
@@ -56,8 +61,10 @@ class Case(msgspec.Struct, frozen=True, kw_only=True):
 
     description: Sentence  # the localized description
     inject: Injector  # injects the fault, at once or soon after (`ServiceWatch.fault_started_at`)
-    id: str = ""
-    key: str = ""  # identifies the same case under another configuration; "": use the text
+    id: str = ""  # "c1", "c2", ..., or "c1-c2" for a pair of faults; `quorate prove --show` takes it
+    # identifies the same case under another configuration; if it is "", `all_cases` uses the text of the description
+    key: str = ""
+    # the category of the fault, such as "node", "network", "device", "service" or "planned" (standby)
     kind: str
     downed_nodes: tuple[str, ...] = ()  # the nodes that the fault itself takes down
     isolated_node: str = ""  # a node that becomes unreachable
@@ -87,9 +94,10 @@ def all_cases(cluster: ProvedCluster) -> tuple[Case, ...]:
 
 
 def pair_cases(cases: Iterable[Case], nodes: Collection[str]) -> tuple[Case, ...]:
-    """Return the ordered pairs of single faults, except service faults, that leave at least one node.
+    """Return a case for each ordered pair of single faults after which at least one node is left.
 
-    The second fault occurs while the cluster may still be handling the first.
+    Service faults and planned standby are not paired. The second fault occurs while the cluster may still be handling
+    the first.
     """
     single_faults = [
         fault for fault in cases if fault.fault_count == 1 and not fault.service and fault.kind != "planned"
@@ -203,8 +211,10 @@ def _standby(name: str) -> Injector:
 
 
 def _remote_cases(cluster: ProvedCluster) -> Iterator[Case]:
-    """Yield the cases of remote and guest nodes. A guest loses power when its service dies, so that is no separate
-    case.
+    """Yield the cases of remote and guest nodes.
+
+    A guest node loses power when the resource that provides it dies. The service cases cover that, so guests get no
+    power-loss case here.
     """
     for name in cluster.remotes:
         if name not in cluster.guest_names:
@@ -386,6 +396,7 @@ def _power_cut_with_device(device: str, name: str) -> Injector:
 
 
 def _arbiter_cases(cluster: ProvedCluster) -> Iterator[Case]:
+    # an arbiter that only delays failover is left out
     names = [name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is not Nature.POSTPONE]
     for arbiter in names:
         yield Case(kind="arbiter", description=say("proving.fails", device=arbiter), inject=_break_arbiter(arbiter))
@@ -508,7 +519,7 @@ class _KillAfterMonitor(Observer):
         is_monitor = (
             node == self._node and primitive_id(effect.resource) == self._service and effect.operation == "monitor"
         )
-        if is_monitor and effect.interval_ms and rc in (0, 8):
+        if is_monitor and effect.interval_ms and rc in (0, 8):  # OCF_SUCCESS or OCF_RUNNING_PROMOTED
             self._cluster.world.after(1, self._kill)
 
     def _kill(self) -> None:

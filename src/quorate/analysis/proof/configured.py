@@ -25,8 +25,9 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
 
 _CLONE_TAGS = ("clone", "master")
-# Agents whose failure raises no event: they have no process, address or mount of their own, or another daemon starts
-# their processes.
+# Agents whose failure raises no event, so that only the next monitor notices it. (An event is the exit of a process, or
+# the removal of an address or a mount.) These agents have no process, address or mount of their own, or another daemon
+# starts their processes.
 AGENTS_WITHOUT_EVENTS = frozenset((
     "Dummy", "Stateful", "Delay", "ping", "pingd", "SysInfo", "SystemHealth", "HealthCPU", "HealthIOWait", "HealthSMART", "attribute",
     "docker", "VirtualDomain", "LVM", "LVM-activate", "drbd", "mdraid", "Raid1", "makeRAID", "iSCSITarget", "iSCSILogicalUnit", "exportfs",
@@ -201,10 +202,10 @@ def _ping(cib: Cib, primitive: Element, agent: str) -> Ping | None:
 
 
 def machines_by_device(devices: Iterable[Device], names: Sequence[str]) -> dict[str, str]:
-    """Map each fence device that controls a single machine to that machine.
+    """Map each fence device that controls a single machine, such as a BMC, to that machine.
 
-    Such a device cuts that machine's power whatever the target is, and whatever its host list says. If nothing
-    identifies the machine, one that no other device controls is assumed.
+    Such a device cuts that machine's power whatever the target is, and whatever its host list says. If the
+    configuration does not reveal a device's machine, the device is assigned to a machine that no other device controls.
     """
     single_target_devices = [device for device in devices if is_single_target(device)]
     known_machines = {device.id: name for device in single_target_devices if (name := machine_of(device, names))}

@@ -35,16 +35,18 @@ from . import shifted_status
 from .configured import services, template_of
 from .times import MeasuredDurations, recorded_times
 
-# Broken fence devices: their configuration looks fine, but the agent does not exist, or the device has failed on every
-# node. They are marked so that the simulated cluster does not rely on them, just as it relies on no agent that it
-# cannot run.
+# A fence device is *broken* if its configuration looks fine, but its agent does not exist or it has failed to start on
+# every node. The simulated cluster never relies on an agent that it cannot run. So a broken device is marked by
+# renaming its agent to one that does not exist.
 
 
 BROKEN_AGENT_PREFIX = "powerless/"  # a prefix that turns the name of an agent into one that does not exist
 
 
 class BrokenDevices(msgspec.Struct, frozen=True, kw_only=True):
-    """Fence devices that cannot fence for a common reason, with a message that gives the reason, and the remedy."""
+    """Fence devices that cannot fence, all for the same reason. `text` gives the reason, and `remedy` says how to fix
+    it.
+    """
 
     devices: tuple[str, ...]
     text: str
@@ -144,7 +146,7 @@ ERRORS_MAX = 5
 
 
 class NothingToProve(Exception):
-    """The proof cannot be run. Each of its `args` is a message that says what to do."""
+    """Raised if `quorate prove` cannot run. Each of its `args` is a message that says what to do."""
 
 
 class Inputs(msgspec.Struct, frozen=True, kw_only=True):
@@ -211,9 +213,10 @@ def inputs_for_node(settings: Settings, cib: Cib, source: str, *, is_local_clust
     `is_local_cluster` means that this machine is such a node. Raises NothingToProve.
     """
     try:
+        # the part of quorate.toml that all nodes share, as the CIB stores it
         cluster_settings = agreed_settings(cib)
     except AgreedError:
-        cluster_settings = None  # from a newer release; the file has the same settings
+        cluster_settings = None  # a newer release has stored them; quorate.toml has the same settings
     return _build_inputs(
         cluster_settings.apply_to(settings)
         if cluster_settings is not None and settings.node in cluster_settings.names

@@ -72,9 +72,10 @@ def network_segments(
 
 def hosts_of(arbiter: Arbiter) -> tuple[str, ...]:
     """Return the host names and addresses at which an arbiter is reached over a network."""
+    # these do not use the network, or only delay failover
     if arbiter.nature is Nature.POSTPONE or arbiter.kind in ("disk", "command"):
         return ()
-    if arbiter.kind == "reference":
+    if arbiter.kind == "reference":  # this kind of arbiter is a list of addresses that must answer
         return tuple(arbiter.option("addresses").split())
     host = _parse_host(arbiter.option("url"))
     return (host,) if host else ()

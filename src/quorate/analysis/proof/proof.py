@@ -1,7 +1,8 @@
-"""Runs the simulation behind `quorate prove`: forms a simulated cluster once, then simulates each fault with each seed
-in a forked copy of it.
+"""Runs the simulation behind `quorate prove`: forms a simulated cluster once, then simulates each fault with each
+random seed in a forked copy of that cluster.
 
-A `Case` is one fault, and a `Verdict` is its outcome over all seeds. The `Proof` holds all verdicts.
+A `Case` is one fault, a `CaseRun` is the result of simulating it with one seed, and a `Verdict` is its outcome over all
+seeds. The `Proof` holds all verdicts.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from .runs import CaseRun, KnownIdleStates, Placement, baseline_result, decode_r
 from .times import MeasuredDurations, SlowAction, slow_actions
 from .verdicts import Verdict, build_verdict
 
+# the text and key of the verdict on services that are down although nothing has failed
 NO_FAULT = "without any fault"
 
 
@@ -88,7 +90,9 @@ def prove(
     )
     work_items = [(fault, seed) for fault in selected_cases for seed in range(1, min(seeds, fault.seeds) + 1)]
     runs: dict[str, list[CaseRun]] = {fault.id: [] for fault in selected_cases}
-    known_idle_states: dict[str, Placement] = {}  # each child process sees the entries that exist when it is forked
+    # A cache that shortens later runs: for each state of an idle cluster that waits for fenced nodes to boot, where the
+    # services end up. Each child process sees the entries that exist when it is forked.
+    known_idle_states: dict[str, Placement] = {}
     for index, data in run_forked(
         [_make_work_item(cluster, *work, known_idle_states) for work in work_items], jobs or cpu_count()
     ):

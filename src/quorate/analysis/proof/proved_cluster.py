@@ -1,10 +1,20 @@
 """The simulated cluster for `quorate prove`, built from one quorate.toml and one CIB, with everything around it that
 can fail.
 
-Besides the nodes, it models the networks through which links, arbiters, fence devices and other hosts are reached, the
-fence devices and the machines that each controls, the watchdogs, and the state that the status section holds. An
-arbiter is a third party, such as a quorum disk, that helps to decide which partition may continue. A node's *manager*
-is its main cluster daemon, and its *feeder* is the process that feeds the watchdog.
+Besides the nodes, it models:
+- the networks through which links, arbiters, fence devices and other hosts are reached;
+- the fence devices, and the machines that each controls;
+- the watchdogs;
+- the tickets, failures and node attributes in the CIB's status section.
+
+Terms:
+- arbiter: a third party, such as a quorum disk, that helps to decide which partition may continue. It either has votes
+  or can veto.
+- manager: a node's main cluster daemon. Its `situation` is what it knows about the membership (the *view*), the DC and
+  quorum.
+- feeder: the process that feeds a node's watchdog.
+- promise: a node's guarantee to self-fence within a known time after it loses contact.
+- world: the simulator's virtual clock and event queue.
 """
 
 from __future__ import annotations
@@ -55,7 +65,7 @@ from .watch import Guests, ServiceWatch
 TIMED_OUT = 124  # the simulator's exit code for a fence agent that timed out
 AGENT_CONNECTION = 2  # the id of the connection over which agents talk to their manager
 FORM_TIMEOUT_NS = 180 * SECOND
-STEP_NS = 250 * MILLISECOND
+STEP_NS = 250 * MILLISECOND  # how far virtual time advances between two checks of the cluster
 EVENT_DELAY_NS = 20 * MILLISECOND  # until a node learns that a service has died
 BOOT_NS = 60 * SECOND  # from power-on until the cluster software runs again
 FENCE_NS = (4 * SECOND, 5 * SECOND)  # the assumed duration of a fencing, if none has been measured
@@ -63,8 +73,9 @@ FENCE_NS = (4 * SECOND, 5 * SECOND)  # the assumed duration of a fencing, if non
 QUERY_NS = (50 * MILLISECOND, 300 * MILLISECOND)
 DEVICE_TIMEOUT_NS = 10 * SECOND  # after this time, an agent gives up on a device that does not answer
 FOREVER_NS = 10**6 * SECOND
-FAILURE_EXPIRY_NS_MAX = 900 * SECOND
+FAILURE_EXPIRY_NS_MAX = 900 * SECOND  # the longest time that a run waits for a `failure-timeout` to expire
 DISK_AGENT, WITNESS_AGENT = "fence_quorate_disk", "fence_quorate_witness"
+# prefixes of the node attributes that are not copied from the real cluster's status
 _SKIPPED_ATTRIBUTES = ("master-", "last-failure-", "#", "shutdown", "terminate", "probe_complete")
 _HEALTH_PREFIX = "#health"
 
@@ -106,7 +117,8 @@ class ProvedCluster(SimulatedCluster):
         self.broken_arbiters: set[str] = set()  # used only for membership tests
         self.longest_stop_ms = longest_stop_ms(cib)
         promises = planned_promises(settings, cib, options_at(cib, 0))
-        self.failover_ms = max((entry.failover_ms for entry in promises), default=0)  # without a fence device
+        # the longest time from the loss of a node until its services may start elsewhere without a fence device
+        self.failover_ms = max((entry.failover_ms for entry in promises), default=0)
         start_durations_ns = [
             self.times.duration_ns(service.id, operation, service.agent)
             for service in self.services.values()
@@ -119,7 +131,7 @@ class ProvedCluster(SimulatedCluster):
         self.failure_expiry_ns = min(
             FAILURE_EXPIRY_NS_MAX, failure_timeout_ms(cib) * MILLISECOND
         )  # until failures expire
-        self.watch = ServiceWatch(self, self.services)
+        self.watch = ServiceWatch(self, self.services)  # measures the outages of the services
         guests_by_service = guests(cib)
         for name in (*remote_nodes(cib), *guests_by_service.values()):
             self.add_remote(name)
@@ -200,6 +212,7 @@ class ProvedCluster(SimulatedCluster):
             )
 
     def list_output(self, device: str) -> str:
+        """Return what a fence agent prints for its action `list`: the nodes that it can fence."""
         return "\n".join(name for name in self.all_nodes if name not in self.guest_names)
 
     def run_until_idle(self, timeout_ns: int) -> bool:
@@ -221,8 +234,8 @@ class ProvedCluster(SimulatedCluster):
             for node in self.nodes.values()
             if node.machine.is_on
             and node.manager is not None
-            and node.manager_process.stopped_until <= now
-            and not node.departed
+            and node.manager_process.stopped_until <= now  # the process is not frozen
+            and not node.departed  # its cluster software has not left the cluster and exited
         ]
 
     def busy_reason(self) -> str:
@@ -230,6 +243,7 @@ class ProvedCluster(SimulatedCluster):
         count.
         """
         for node in self.nodes.values():
+            # `gave_up`: the node no longer restarts a manager that keeps failing
             if node.machine.is_on and node.manager is None and not node.departed and not node.gave_up:
                 return f"{node.name} starts"
         for node in self.active_nodes():
@@ -310,6 +324,7 @@ class ProvedCluster(SimulatedCluster):
                     self.watch.on_service_failed(name, node)
         for name, model in self.arbiters.models.items():
             arbiter, hosts = model.arbiter, hosts_of(model.arbiter)
+            # a "reference" arbiter is a list of addresses, of which `need` must answer
             required_count = arbiter.int_option("need") if arbiter.kind == "reference" else 1
             for node in self.nodes:
                 reachable_count = sum(self.can_reach(node, host) for host in hosts)
@@ -331,6 +346,7 @@ class ProvedCluster(SimulatedCluster):
                 self.world.after(EVENT_DELAY_NS, partial(self.nodes[node].deliver, event))
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
+        """Simulate a call of a fence agent on the node `by`. `done` is called with the agent's exit code."""
         device, target = self.fence_devices.get(effect.device), effect.parameters.get("nodename", "")
         action = effect.action
         if device is None or not self._can_reach_device(by, device):
@@ -403,7 +419,8 @@ class ProvedCluster(SimulatedCluster):
     def _poison_pill_ns(self, machine: SimulatedNode) -> int:
         """Return the time until a node that was sent a poison pill counts as off.
 
-        That is soon if it answers, and otherwise when its watchdog is certain to have fired.
+        If the node can read the pill and acknowledge it, that time is short. Otherwise it lasts until the node's
+        watchdog is certain to have fired.
         """
         disk = next(model.arbiter for model in self.arbiters.models.values() if model.arbiter.kind == "disk")
         times = disk_timing.times_of(self.settings, disk)
@@ -412,8 +429,8 @@ class ProvedCluster(SimulatedCluster):
         return disk_timing.pill_wait_ms(disk_timing.death_ms(times), times.drift_ppm) * MILLISECOND
 
     def _is_disk_healthy(self, node: SimulatedNode) -> bool:
-        """Return whether a node can read the quorum disk or is in a majority. If not, its disk process stops the
-        watchdog from being fed.
+        """Return whether a node can read the quorum disk or is in a majority. If neither is true, the node's quorum
+        disk process stops the watchdog from being fed.
         """
         if not any(
             model.arbiter.kind == "disk" and node.name in model.cut_off_nodes for model in self.arbiters.models.values()
@@ -456,7 +473,7 @@ class _PingObserver(Observer):
 
 
 def _device_monitor_ms(cib: Cib) -> int:
-    """Return the longest monitor interval of the fence devices that services are bound to."""
+    """Return the longest monitor interval of the fence devices on which services depend."""
     devices = (cib.find_id(dependency.device) for dependency in device_dependencies(cib))
     return max((monitor_ms(cib, device) for device in devices if device is not None), default=0)
 

@@ -45,11 +45,12 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Cost(msgspec.Struct, frozen=True, order=True):
-    """The severity of a fault's outcome, for comparison."""
+    """The severity of a fault's outcome. Costs are compared field by field, and a higher cost is worse."""
 
     outcome: FaultOutcome = msgspec.field(name="word")
+    # the number of nodes that were fenced although the fault did not take them down
     fenced_count: int = msgspec.field(name="fenced")
-    service_count: int = msgspec.field(name="services")
+    service_count: int = msgspec.field(name="services")  # the number of affected services
     outage_count: int = msgspec.field(name="times")  # the most outages of any one service
     outage_minutes: int = msgspec.field(name="minutes")
     cause_count: int = msgspec.field(
@@ -92,7 +93,7 @@ def find_remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Reme
             if not _helps(group[0], costs, proof):
                 if group[0].text != NO_FAULT or not costs or costs[NO_FAULT] >= cost_of(group[0]):
                     continue
-                # a step towards a cluster in which all services run
+                # some services still do not run without a fault, but the candidate is an improvement
                 remedies[group[0].id] = Remedy(lines=candidate.lines)
                 break
             keys = {verdict.key for verdict in group[:SIMILAR_FAULTS_MAX]} | {
@@ -108,7 +109,11 @@ def find_remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Reme
 
 
 def _watchdog_remedies(inputs: Inputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
-    """Return the remedy for nodes that are lost together with their fence device, if watchdogs would let their services fail over."""
+    """Return remedies for the faults in which a node is lost together with its fence device.
+
+    The only candidate is to give the nodes watchdogs. It is returned for the faults in which it lets the services fail
+    over.
+    """
     stuck_verdicts = [
         verdict
         for verdict in proof.verdicts
@@ -152,14 +157,15 @@ def is_unmonitored(verdict: Verdict, proof: Proof) -> bool:
 
 
 def is_avoidable(verdict: Verdict, proof: Proof) -> bool:
-    """Return whether another configuration could avoid a verdict.
+    """Return whether another configuration could avoid the bad outcome of a verdict.
 
-    No configuration avoids an outage as such. Nor does one help if a node is lost together with its fence device: only
-    a watchdog does.
+    A fault always causes some outage, so an outage counts as avoidable only if the configuration makes it worse. The
+    loss of a node together with its fence device is not avoidable either: only a watchdog helps then
+    (`_watchdog_remedies`).
     """
     if verdict.outcome is FaultOutcome.AT_RISK:
         return True
-    if verdict.is_grave:
+    if verdict.is_grave:  # services do not recover by themselves, or run twice
         return verdict.fault_count == 1 or (
             verdict.kind in ("service", "network")
             and (verdict.worst_run.were_all_nodes_off or not verdict.worst_run.pending_fence_targets)
@@ -180,6 +186,9 @@ def is_avoidable(verdict: Verdict, proof: Proof) -> bool:
     )
 
 
+# The message codes that describe the faults whose outage no configuration shortens. In order: one network fails; all
+# heartbeat links fail; all networks fail; a fence device or an arbiter fails; such a device fails while a node loses
+# power; an action fails after a service has died; an action times out after a service has died.
 _INHERENT_FAILURE_CODES = frozenset(
     {
         "proving.place-fails",

@@ -1,7 +1,14 @@
-"""Performs one run of `quorate prove`: injects a fault (a `Case`) into a formed simulated cluster, and watches until it
-has recovered or nothing more will change.
+"""Performs one run of `quorate prove`: injects a fault (a `Case`) into a simulated cluster that has already formed, and
+watches until the cluster has recovered or nothing more will change. The result is a `CaseRun`.
 
-A service *serves* while it is available to clients. The result of a run is a `CaseRun`.
+Terms:
+- A service *serves* while it is available to clients. `cluster.watch` tracks this.
+- A run is *traced* if its timeline is recorded for the user.
+- idle state: the state of a cluster in which all services serve again, and which only waits for fenced nodes to boot.
+  What follows an idle state is simulated once and then reused (see `IdleState`).
+- manager: a node's main cluster daemon.
+- arbiter: a third party that helps to decide which partition continues. One of the kind `delay` only postpones
+  failover.
 """
 
 from __future__ import annotations
@@ -88,7 +95,8 @@ class TimelineRecorder(Observer):
         self._record(node, "has lost power")
 
 
-# the minimum wait after a change; by then a fault is noticed, or a node that boots alone has begun to act
+# The minimum wait after a service or a node has come or gone. Within this time the cluster notices a fault, and a node
+# that boots alone begins to act.
 SETTLE_MIN_NS = 15 * SECOND
 QUIET_NS = 75 * SECOND  # if no service has started or stopped for this long, nothing more will change
 OBSERVATION_NS = 600 * SECOND  # the limit for a whole run, to which the configuration's own waits are added
@@ -111,14 +119,16 @@ class CaseRun(msgspec.Struct, kw_only=True):
     disabled: tuple[str, ...] = msgspec.field(default=(), name="off")  # services that are stopped on purpose
     # the nodes that ran a service at the same time, although only one may
     duplicate_owners: dict[str, tuple[str, ...]] = msgspec.field(default={}, name="owners")
-    fenced: dict[str, str] = {}  # nodes that were fenced without being hit by the fault, and by which node
+    # node -> the node that fenced it; without the nodes that the fault itself took down
+    fenced: dict[str, str] = {}
     self_fenced: tuple[str, ...] = msgspec.field(default=(), name="struck")  # nodes that have self-fenced
-    # nodes that lost power although another was the target, and through which device
+    # node -> the fence device that cut its power although another node was the target
     wrongly_fenced: dict[str, str] = msgspec.field(default={}, name="astray")
-    # services that were to start while a lost node might still run them, and the node that refused
+    # service -> the node that refused to start it, because a lost node might still be running it
     refused_starts: dict[str, str] = msgspec.field(default={}, name="refused")
     unfenced: dict[str, str] = {}  # lost nodes that could not be fenced, and why
-    off_ms: dict[str, int] = {}  # the time after which each lost node was certainly off
+    # lost node -> the time from the fault until the other nodes knew that it was off
+    off_ms: dict[str, int] = {}
     were_all_nodes_off: bool = msgspec.field(default=False, name="was_dark")  # at some moment, no node had power
     is_quorate: bool = True  # some node has quorum at the end
     pending_fence_targets: tuple[str, ...] = msgspec.field(
@@ -131,7 +141,7 @@ class CaseRun(msgspec.Struct, kw_only=True):
     idle_state_name: str = msgspec.field(
         default="", name="rest"
     )  # the name of the `IdleState` from which fenced nodes came back without causing an outage
-    digest: int = 0  # the simulator's digest of the run
+    digest: int = 0  # a hash of the simulator's run, which is equal for identical runs
     timeline: tuple[TimelineEntry, ...] = msgspec.field(default=(), name="story")  # the timeline, if the run was traced
     # the periods in which services served and nodes were off, if the run was traced
     spans: tuple[Span, ...] = ()
@@ -350,10 +360,10 @@ def _anti_colocations(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[c
             )
 
 
-# An optimization. Fenced nodes come back to an idle cluster, and the same idle state always leads to the same result,
-# so their return is simulated once and not after each fault. The name of an `IdleState` covers everything that
-# determines the result. If anything is unusual apart from the absent nodes, the state has no name, and the run is
-# simulated to its end.
+# An optimization. After many faults, the cluster becomes idle and then only waits for its fenced nodes to boot. The
+# same idle state always leads to the same result, so the return of the nodes is simulated once for each state, and not
+# after each fault. The name of an `IdleState` is a hash of everything that determines that result. If anything is
+# unusual apart from the absent nodes, the state has no name, and the run is simulated to its end.
 
 
 Placement = dict[str, tuple[str, ...]]
@@ -368,7 +378,7 @@ _FAILURE_TIME_PREFIX = "last-failure-"
 class IdleState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of an idle cluster that is waiting for fenced nodes to come back."""
 
-    name: str
+    name: str  # a hash of the state; "" if the result must not be reused
     digest: int  # the digest of the run so far
     outage_counts: dict[str, int]  # the number of outages of each service
     outage_ns: dict[str, int]  # the total outage of each service, in nanoseconds
@@ -416,6 +426,7 @@ def _state_name(cluster: ProvedCluster) -> str:
         (node.manager for node in cluster.active_nodes() if node.manager is not None and node.manager.situation.synced),
         None,
     )
+    # `ahead_s`: the node's clock is ahead of the others
     if has_other_faults or manager is None or any(node.ahead_s or node.machine.disk.is_full for node in nodes):
         return ""
     cib = manager.state.cib

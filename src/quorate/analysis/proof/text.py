@@ -1,8 +1,16 @@
 """Formats the result of `quorate prove` as text.
 
-A `Proof` has one `Verdict` (outcome) for each simulated fault. A verdict is *grave* if services do not recover by
-themselves or run twice. Grave verdicts come first, with one line per cause and the remedy, if one was found. The
-longest outage of each kind of fault follows.
+Terms:
+- `Proof`: the whole result, with one `Verdict` (outcome) for each simulated fault.
+- A verdict is *grave* if services do not recover by themselves, or run twice.
+- cause (`ExplainedCause`): one of the scheduler's reasons why a service does not run.
+- promise: a node's guarantee to self-fence within a known time after it loses contact.
+- store: the built-in two-node key-value store.
+- `Said`: a localized message, or a plain string. `say` builds such a message from its code (the texts of "proving.*"
+  are in `model/words/english/proving`), and `in_words` formats it.
+
+Grave verdicts come first, with one line per cause, and with the remedy if one was found. The longest outage of each
+kind of fault follows.
 """
 
 from __future__ import annotations
@@ -34,21 +42,24 @@ NAMES_MAX = 8
 REASONS_MAX = 3
 NOTHING_SIMULATED = "no fault was simulated, because no service runs: fix that first, then prove again"
 AS_ABOVE = "the same as above"
-ALWAYS_LEFT_OUT = "what agents do inside"
-_PRIMARY_CAUSES = ("undefended", "fencing", "quorum", "ticket", "standby")  # causes that are shown before others
-_DEPENDENCY_CAUSES = ("colocation", "needs")  # uninformative if the other resource is down too
+ALWAYS_LEFT_OUT = "what agents do inside"  # always listed under "Not simulated"
+# Causes that are shown before others. "undefended" means that, with neither fencing nor an arbiter (a third party that
+# decides between partitions), the service could run on two nodes at once.
+_PRIMARY_CAUSES = ("undefended", "fencing", "quorum", "ticket", "standby")
+# the service depends on another resource; uninformative if that one is down too
+_DEPENDENCY_CAUSES = ("colocation", "needs")
 _MINOR_CAUSES = ("clone-limit",)  # causes that add little to others
 _RECOVERING_POLICIES = ("restart", "demote", "ignore", "fence")  # on-fail values with which a service recovers
 _DERIVED_CAUSES = frozenset(
     {  # causes that are consequences of others
-        "stickiness",
-        "best",
+        "stickiness",  # the service stays where it is
+        "best",  # another node has at least as good a score
         "failure",
         "node-offline",
-        "no-node",
-        "failed",
-        "forbidden",
-        "needs",
+        "no-node",  # no node may run it
+        "failed",  # it has failed on every available node
+        "forbidden",  # constraints keep it from every available node
+        "needs",  # it needs a resource that does not run
         "node-unclean",
     }
 )
@@ -181,8 +192,9 @@ def format_outcome(verdict: Verdict) -> str:
 
 
 def format_row(verdict: Verdict, proof: Proof, width: int = WIDTH_MIN, similar: Sequence[Verdict] = ()) -> str:
-    """Return the line for a verdict. It also represents the faults in `similar`, which have the same cause and of which
-    this is the first.
+    """Return the line for a verdict.
+
+    `similar` lists all verdicts with the same cause, beginning with this one. The line then stands for all of them.
     """
     label = (
         f"{_format_seconds(verdict.outage_seconds):>4} s"
@@ -249,7 +261,7 @@ def detail_message(verdict: Verdict, proof: Proof, similar: Sequence[Verdict] = 
             if run.wrongly_fenced:
                 return _wrong_node_message(verdict)
             return (
-                say("proving.shooters", nodes=mutual_fencers)
+                say("proving.shooters", nodes=mutual_fencers)  # "... fence each other"
                 if mutual_fencers
                 else _join(fenced_message, say("proving.nobody-left"))
             )
@@ -285,6 +297,7 @@ def _names_message(items: Sequence[str]) -> Said:
 
 def _wrong_node_message(verdict: Verdict) -> Sentence:
     name, device = next(iter(verdict.worst_run.wrongly_fenced.items()))
+    # "DEVICE powers off NODE when another node is the target"
     return say("proving.astray", device=device, node=name)
 
 
@@ -332,6 +345,7 @@ def _stays_down_reason(verdict: Verdict, proof: Proof, similar: Sequence[Verdict
         verdict.service in proof.promoted
         and proof.demote_on_fail.get(verdict.service, "restart") not in _RECOVERING_POLICIES
     ):
+        # `wish` is the on-fail value
         return say("proving.demote-fails", wish=proof.demote_on_fail[verdict.service])
     if verdict.text == NO_FAULT:  # several things may be wrong
         messages = dict.fromkeys(

@@ -1,7 +1,10 @@
 """Turns the simulated runs of one fault into a verdict for `quorate prove`.
 
-Each fault (a `Case`) is run with several seeds. The `Verdict` is its outcome for the services, and the worst run
-decides it.
+Each fault (a `Case`) is simulated several times with different random seeds, and each run gives a `CaseRun`. The
+`Verdict` is the fault's outcome for the services, and the worst run decides it.
+
+The second part of the module estimates how the faults affect programs that elect their primary through the *store*,
+quorate's two-node key-value store.
 """
 
 from __future__ import annotations
@@ -21,14 +24,14 @@ from .runs import CaseRun
 class FaultOutcome(enum.IntEnum):
     """The outcome of a fault for the services, from best to worst."""
 
-    SURVIVES = 0
-    OUTAGE = 1
-    # Nothing stays down, but a lost node cannot be fenced, the wrong node was fenced, or a node refused to start a
-    # service twice.
+    SURVIVES = 0  # no service is interrupted
+    OUTAGE = 1  # services are interrupted, and recover by themselves
+    # No service stays down, but one of three things happened: a lost node could not be fenced; the wrong node was
+    # fenced; or a node refused to start a service because a lost node might still be running it.
     AT_RISK = 2
-    STAYS_DOWN = 3
-    ALL_DOWN = 4
-    UNSAFE = 5
+    STAYS_DOWN = 3  # a service does not recover by itself
+    ALL_DOWN = 4  # all nodes were off at the same time, or services are down and no node has quorum
+    UNSAFE = 5  # a service ran on more nodes at once than it may
 
     @property
     def text(self) -> str:
@@ -36,14 +39,17 @@ class FaultOutcome(enum.IntEnum):
 
 
 class Verdict(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of one case. The fields from `id` to `service` are copied from the `Case`."""
+    """The outcome of one fault over all of its runs. The fields from `id` to `service` describe the fault, and are
+    copied from its `Case`.
+    """
 
-    id: str
+    id: str  # such as "c3"; `quorate prove --show` takes it
     said: Sentence  # the localized description of the fault
-    key: str
-    kind: str
+    key: str  # identifies the same fault under another configuration, in which its id may differ
+    kind: str  # the category of the fault, such as "node", "network", "device" or "service"
+    # the number of independent faults in the case; 2 for a double fault
     fault_count: int = msgspec.field(name="count")
-    service: str
+    service: str  # the service that the fault kills; "" for other faults
     outcome: FaultOutcome = msgspec.field(name="word")  # the outcome of the worst run
     run_count: int = msgspec.field(name="runs")  # the number of runs
     outcome_count: int = msgspec.field(name="times")  # how many of them had this outcome
@@ -89,8 +95,11 @@ def outcome_of(run: CaseRun, fault_count: int = 1) -> FaultOutcome:
 
 
 def build_verdict(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: object) -> Verdict:
-    """Return the verdict for the runs of one case. `order` lists the services in configuration order, and `fault` has
-    the fields of the case.
+    """Return the verdict for the runs of one case.
+
+    `order` lists the services in configuration order, and `count` is the number of independent faults in the case. The
+    keyword arguments in `fault` are the fields of `Verdict` that describe the case: `id`, `said`, `key`, `kind` and
+    `service`.
     """
     simulated_runs = [run for run in runs if not run.problem] or list(runs)
     worst_run = max(
@@ -115,18 +124,21 @@ def build_verdict(runs: Sequence[CaseRun], order: Sequence[str], count: int, **f
     )
 
 
-# The effect of faults on a primary that holds its leader key in the two-node key-value store, as Patroni's does. No
-# cluster agent runs it. The store continues without a lost node as soon as that node is off. A primary on the other
-# node keeps running meanwhile, and one on the lost node is replaced then.
+# The effect of faults on a program such as Patroni, whose primary is the instance that holds a leader key in the store.
+# Such a program is not a cluster resource, so no resource agent starts or stops it. When one of the store's two nodes
+# is lost, the store continues on the other node as soon as the lost node is known to be off. If the primary is on the
+# surviving node, it keeps running during that wait. If it was on the lost node, a new primary is elected after the
+# wait.
 
 
-ELECTION_MS = 3_000  # from the release of the key to the new primary, with loop_wait = 2
+# the time from the release of the leader key until there is a new primary, with Patroni's loop_wait = 2
+ELECTION_MS = 3_000
 
 
 class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
-    """The effect of a fault on a primary that holds its key in the store."""
+    """The effect of a fault on a primary that holds its leader key in the store."""
 
-    fault: Verdict
+    fault: Verdict  # the verdict of the fault, which also has its id and description
     lost_node: str = msgspec.field(name="lost")  # the node that the store has lost
     other_node: str = msgspec.field(name="other")  # the store's other node
     outage_ms: int | None = msgspec.field(
@@ -147,6 +159,7 @@ def store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator
     """Yield the effects of the single faults that cost the store one of its two nodes."""
     for verdict in verdicts:
         run = verdict.worst_run
+        # `off_ms` maps each lost node to the time until it was known to be off
         lost_nodes = [name for name in nodes if name in run.off_ms or name in run.unfenced]
         if verdict.fault_count != 1 or not verdict.is_simulated or len(lost_nodes) != 1:
             continue

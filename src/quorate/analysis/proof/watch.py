@@ -20,7 +20,8 @@ from quorate.simulation.services import primitive_id
 
 from .configured import ProvedService, ServingMode
 
-_NO_TAKEOVER = "no right to take over"  # part of the reason in an `action-refused` report
+# part of the reason in an `action-refused` report if a lost node might still run the service
+_NO_TAKEOVER = "no right to take over"
 
 
 class Span(msgspec.Struct, frozen=True, kw_only=True):
@@ -220,6 +221,7 @@ class ServiceWatch(Observer):
                 self.refused_starts.setdefault(primitive_id(resource), node)
         elif report.code == "fencing-failed":
             self.unfenced[fields["target"]] = fields.get("reason", "")
+        # the cluster is waiting for a fencing; the last word of `command` is the target
         elif report.code == "waiting-for-one" and fields.get("what") == "fencing":
             self.unfenced.setdefault(fields.get("command", "").rpartition(" ")[2], fields.get("text", ""))
         elif report.code == "fenced":

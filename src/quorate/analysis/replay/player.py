@@ -38,8 +38,9 @@ class Player:
 
     def __init__(self, segment: RecordingSegment) -> None:
         """Restore the manager from the file's checkpoint. Raises CheckpointError."""
-        self.segment = segment
-        self.manager: Manager = restore(segment.opening.checkpoint)  # its state is that after the last step
+        self.segment = segment  # `segment.opening` is the file's header
+        # its state is always that after the last replayed event
+        self.manager: Manager = restore(segment.opening.checkpoint)
         self.now = segment.opening.at
         # The number of replayed events, and how many of them had effects that differ from the recorded ones.
         self.event_count = self.differing_count = 0
@@ -63,6 +64,7 @@ class Player:
             for recorded_event in self._recorded_events():
                 if until_ns is not None and self._wall_ns(recorded_event.at) > until_ns:
                     return
+                # an earlier release recorded a kind of event that no longer exists
                 if moments.is_retired(recorded_event):
                     self.event_count += 1
                     self.differing_count += 1
@@ -85,9 +87,12 @@ class Player:
             yield from moments.decode(frame)
 
     def ask(self, request: protocol.Request) -> protocol.Answer | None:
-        """Return the answer to a request at this moment, or None if it needs time to pass.
+        """Return the answer to a request at this moment, or None if the manager could answer only after time has
+        passed.
 
-        A live manager defers the status until a membership change is complete. Time stands still here, so it is answered at once."""
+        A live manager defers a status query until a membership change is complete. Time stands still in a replay, so
+        such a query is answered at once here.
+        """
         event = ev.Asked(client=REPLAY_CLIENT, uid=0, user="root", request=request)
         if isinstance(request, protocol.StatusQuery) and self.is_between_views:
             return self.manager.requests.queries.answer_status(event, request, self.now).answer

@@ -1,9 +1,14 @@
 """Finds recordings of the managers' inputs, and aligns those of several nodes in time, for `quorate replay` and the
 other commands that read them.
 
-A manager is a node's main cluster daemon. Recordings can be in a report (a directory or an archive), in a node's state
-directory, or in any directory of recording files. A report may come from an untrusted source, so an archive is never
-extracted. It is only read, within size limits.
+Terms:
+- manager: a node's main cluster daemon.
+- segment: one file of a recording. It begins with a *checkpoint*, a saved state of the manager.
+- view: one membership of the cluster.
+- report: a directory or an archive with diagnostic data.
+
+Recordings can be in a report, in a node's state directory, or in any directory of recording files. A report may come
+from an untrusted source, so an archive is never extracted. It is only read, within size limits.
 """
 
 from __future__ import annotations

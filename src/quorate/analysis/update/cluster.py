@@ -114,6 +114,6 @@ class UpdateClient:
             reply = self._connection.change(change, key)
             if reply.rc == 0:
                 return
-            if reply.rc != Exit.OLD or not attempts_left:
+            if reply.rc != Exit.OLD or not attempts_left:  # Exit.OLD: the run has advanced in the meantime
                 raise CommandFailed(reply.rc, reply.message)
             time.sleep(_RETRY_SECONDS)

@@ -92,10 +92,11 @@ def _order_turns(turns: tuple[Turn, ...], all_services: tuple[DrilledService, ..
 def _with_trials(
     turns: tuple[Turn, ...], all_services: tuple[DrilledService, ...], cib: Cib, now: int
 ) -> tuple[Turn, ...]:
-    """Assign one service of each kind as a trial to the first updated node that can run it.
+    """Assign one service of each kind as a trial to the first updated node that can run it. Two services are of the
+    same kind if they use the same set of agents.
 
-    Otherwise a package that breaks the service would reach every idle node before anyone noticed. A kind is a set of
-    agents. Clones need no trial, because their instances start on the node anyway.
+    Without trials, a package that breaks a service would reach every idle node before anyone noticed. Clones need no
+    trial, because their instances start on the node anyway.
     """
     agents_by_service = {
         top.id: frozenset((part.agent_class, part.agent_provider, part.agent_type) for part in primitives(top))
@@ -152,7 +153,8 @@ def readiness_problems(
     """
     result = check_readiness(environ, status, cib)
     for _ in range(CHECK_RETRIES if node is not None and result.services else 0):
-        if node not in result.nodes:  # it has just joined, and its peer RPC service may not have yet
+        # the node has just joined, and its peer RPC service may not have joined yet
+        if node not in result.nodes:
             time.sleep(RETRY_SECONDS)
             result = check_readiness(environ, status, cib)
     for reason in result.unchecked:
@@ -161,4 +163,5 @@ def readiness_problems(
         yield f"{node} could not be checked: {'; '.join(unchecked for unchecked in result.unchecked if unchecked.startswith(node))}"
     for lack in result.problems:
         if lack.severity == "error" and node in (None, lack.node):
+            # `lack` is a ReadinessProblem, and `said` is its description
             yield f"{' '.join(lack.services)} would not start on {lack.node}: {in_words(lack.said)}"

@@ -1,7 +1,12 @@
 """Predicts what a rolling update will do to the services, for the plan that `quorate update` shows.
 
-It runs the same update in a simulated cluster, using the recorded durations of the resource agents. A *run* is one
-update of all nodes, and a *turn* is one node's part of it.
+It runs the same update in a simulated cluster, using the recorded durations of the resource agents.
+
+Terms:
+- run: one update of all nodes.
+- turn: one node's part of a run. It goes through steps (`UpdateStep`) such as draining and installing.
+- survey: the task in which a node finds out which packages it would install.
+- A service *serves* on a node while it is available to clients there.
 """
 
 from __future__ import annotations

@@ -1,7 +1,10 @@
 """Formats the plan and the state of a rolling update for `quorate update`, as text or as values for JSON.
 
-A *run* is one update of all nodes, and a *turn* is one node's part of it. A `Survey` lists the packages that a node
-would install.
+Terms:
+- run: one update of all nodes.
+- turn: one node's part of a run. A turn is *suspect* if the node was modified and has not passed all checks since.
+- `Survey`: the packages that a node would install. Its `manager` is the name of the package manager.
+- trial: a service that is moved to an updated node to show that it still works.
 """
 
 from __future__ import annotations
@@ -133,6 +136,7 @@ def _format_risk(risk: Risk) -> Iterator[str]:
 
 
 def _format_remedy(plan: UpdatePlan) -> Iterator[str]:
+    """Yield a line that says what the cluster would need to tolerate a failure during the update."""
     risks = plan.risks.values()
     if any(risk.critical_nodes for risk in risks):
         yield "This cluster cannot tolerate a failure while a node is out. For that it needs five nodes with a vote each"

@@ -56,6 +56,7 @@ def make_variant(text: str, configuration: ManagerConfiguration, cib: Cib) -> Va
 
 
 def _settings_variant(option: str, value: str, configuration: ManagerConfiguration, cib: Cib) -> Variant:
+    # the part of quorate.toml that all nodes share: from the CIB, or else from the recording node's file
     cluster_settings = agreed_settings(cib) or configuration.file
     if cluster_settings is None:
         raise _usage_error(f"the recording does not say which settings the nodes had, so {option} cannot be changed")

@@ -1,9 +1,12 @@
 """Re-enacts a recorded incident in the simulator for `quorate what-if`, with the same nodes, services and faults, under
 the original or another configuration.
 
-The input is a `Script`, which has the incident's external events and action results. The output is a list of `Fact`s,
-the same events that a real recording yields. Agents and fence devices take as long as they did in the incident. The
-real duration of an action that timed out is unknown, so the caller supplies an assumption.
+The input is a `Script`, which has the incident's external events and action results. The output is a list of `Fact`s:
+events such as a lost node or a finished action, in the same form as those that are read from a real recording. Agents
+and fence devices take as long as they did in the incident. The real duration of an action that timed out is unknown, so
+the caller supplies an assumption.
+
+A simulated node with `is_unplugged` set has no mains power, so it does not boot again after it was switched off.
 """
 
 from __future__ import annotations
@@ -33,7 +36,7 @@ from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS, F
 
 from .script import ExternalEvent, ExternalEventKind, RecordedResult, Script
 
-FORM_TIMEOUT_NS = 180 * SECOND
+FORM_TIMEOUT_NS = 180 * SECOND  # how long the simulated cluster may take to form and become idle
 OVERRUN_NS = 900 * SECOND  # how long the cluster may keep working after the incident's original end
 STEP_NS = 250 * MILLISECOND
 QUIET_NS = 5 * SECOND  # the simulation ends when the cluster has been idle for this long
@@ -284,7 +287,8 @@ def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: Exte
         case ExternalEventKind.LOST if node is not None:
             PowerCut(node=node.name).inject(cluster)
         case ExternalEventKind.BACK if node is not None and node.machine.is_on:
-            node.is_unplugged = False  # it is fenced later than in the real incident, and boots afterwards
+            # the simulation has not fenced it yet, unlike the real incident; let it boot after that fencing
+            node.is_unplugged = False
         case ExternalEventKind.BACK if node is not None:
             node.is_unplugged = False
             node.boot()

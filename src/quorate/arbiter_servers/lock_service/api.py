@@ -6,6 +6,11 @@ contain only known keys.
 
 `openapi` describes the API from the same tables, and defines the bodies: `Ask` is the request, `Told` the response,
 `Mistaken` an error, and `Unserved` the error for status 503.
+
+There are two kinds of token. The *bearer token* in the Authorization header authenticates a client. The field `token`
+of a request or a lock is a *fencing token*, a number that grows with every acquisition. The fields `lineage` and
+`epoch` together give the version of the client cluster's configuration. A request with an older version than the lock
+has recorded is refused.
 """
 
 from __future__ import annotations
@@ -184,6 +189,7 @@ class JsonApi:
 
     async def _on_get(self, request: Request, client: TokenClient) -> Response:
         name = self._lock_name(request, client)
+        # LOOK only queries the lock
         return await self._execute_request(locks.LockRequest(lock=name, operation=Operation.LOOK, owner=client.name))
 
     async def _execute_request(self, lock_request: locks.LockRequest) -> Response:
@@ -242,6 +248,7 @@ class JsonApi:
     async def _on_health(self, request: Request) -> Response:
         if self._service.failed.done():
             return json_response({"status": "failed", "message": str(self._service.failed.result())}, 503)
+        # the time until new leases are granted after a start; 0 if they are
         return json_response({"status": "ok", "settling_ms": self._service.settling_ms()})
 
     async def _on_openapi(self, request: Request) -> Response:

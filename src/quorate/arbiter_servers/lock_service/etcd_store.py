@@ -1,17 +1,17 @@
 """Stores the locks of `quorate-arbiter` in etcd 3 through its JSON gateway. A write is durable when a majority of
 etcd's members has it.
 
-At startup the service writes the id of its run (one start of the process) to `PREFIX/instance`. Each write also updates
-`PREFIX/token`, the last fencing token, and succeeds only if that id is still there and the token is as the previous
-write left it. This has three consequences:
-
-- A second service that starts makes the first one exit.
-- Restoring etcd from a backup makes the service exit, and the next start detects the restore by its marker
-  (`store.RunMarker`).
+A *run* is one start of the service's process. At startup the service writes the id of its run to `PREFIX/instance`.
+Each write also updates `PREFIX/token`, the last fencing token. A write succeeds only if the id of this run is still
+there, and the token is as the previous write left it. This has three consequences:
+- If a second service starts, the first one exits.
+- If etcd is restored from a backup, the service exits. The next start detects the restore by comparing etcd with a
+  marker file on the service's machine (`store.RunMarker`).
 - A request that one endpoint does not answer can be repeated at the next. If it is executed twice or late, it changes
   nothing.
 
-The store is *unsettled* while it may lack leases that are still valid.
+The store is *unsettled* while it may lack leases that are still valid, as after a restore. `PREFIX/unsettled` records
+this. The locks are under `PREFIX/lock/` for the JSON interface, and under `PREFIX/plain/` for the plain text interface.
 
 etcd keeps every old value until it is compacted, and refuses writes when its quota is full. So `maintain` compacts
 everything that is older than its previous call, as Kubernetes does, and warns when the quota is nearly reached.
@@ -108,7 +108,7 @@ class _Gateway:
             _read_password(etcd.password_file)
         self._connection: http.client.HTTPConnection | None = None
         self._endpoint_index = 0  # selects the current endpoint
-        self._token = ""
+        self._token = ""  # etcd's authentication token; "" before the login
 
     @property
     def endpoint(self) -> str:
@@ -194,8 +194,9 @@ class _Row(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     owner: str
-    token: int
+    token: int  # the fencing token of the lease
     lease_ms: int
+    # with `lineage`, the newest version of the client cluster's configuration that has used the lock
     epoch: int
     lineage: int
 

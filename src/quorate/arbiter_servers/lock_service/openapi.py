@@ -1,8 +1,22 @@
 """The request and response types of the JSON API of the lock service `quorate-arbiter`, and its description as OpenAPI
 3.1 and as a self-contained HTML page.
 
-The class names are published as the schema names of the API: `Ask` is the request, `Told` the response, `Mistaken` an
-error, and `Unserved` the error for status 503. A `token` is a lease's fencing token.
+The class names are published as the schema names of the API, so they cannot change:
+- `Ask`: the body of a lock request.
+- `Told`: the response to a lock request.
+- `Mistaken`: an error response.
+- `Unserved`: the error response for status 503.
+
+Terms:
+- fencing token: a number that identifies a lease, and grows with every acquisition. The field `token` always holds this
+  number.
+- bearer token: the secret in the Authorization header, which authenticates a client. The text for status 401 and the
+  OpenAPI security scheme mean this token.
+- `lineage` and `epoch`: two numbers that together give the version of the client cluster's configuration, with
+  `lineage` as the more significant one. Each lock records the highest pair that it has seen, and refuses a request with
+  a lower pair as `STALE`. A request without them counts as the lowest.
+- settling: the wait after a restart of the service. No new lease is granted until all leases from before the restart
+  must have expired.
 """
 
 from __future__ import annotations
@@ -32,13 +46,17 @@ STATUS_BY_OUTCOME = {
     LockOutcome.SETTLING: 409,
     LockOutcome.FULL: 503,
 }
-MESSAGE_BY_OUTCOME = {
+MESSAGE_BY_OUTCOME = {  # The field `message` of the response, for each outcome. "It" is the lock.
+    # the lease runs from the time at which the client sent the request
     LockOutcome.GRANTED: "granted: it counts from the moment in which you asked",
     LockOutcome.RELEASED: "released",
     LockOutcome.FREE: "nobody holds it",
     LockOutcome.HELD: "another holds it",
+    # the lease with this fencing token is no longer the current one
     LockOutcome.LOST: "this token's lease is no longer yours: acquire it again",
+    # a client with a higher (lineage, epoch) has used this lock
     LockOutcome.STALE: "a newer configuration of the cluster has been here",
+    # leases that were granted before the restart may still be valid
     LockOutcome.SETTLING: "the service has restarted and waits until every lease that may be out has run out",
     LockOutcome.FULL: "no room for another lock: raise locks_max",
 }
@@ -53,12 +71,13 @@ class Ask(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
     clock, if there is one.
     """
 
-    operation: Literal["acquire", "renew", "release", "look"]
+    operation: Literal["acquire", "renew", "release", "look"]  # "look" only queries the lock
     owner: Annotated[str, msgspec.Meta(max_length=64)] = ""
-    ttl_ms: Annotated[int, JSON_SAFE_INTEGER] = 0
-    token: Annotated[int, JSON_SAFE_INTEGER] = 0
+    ttl_ms: Annotated[int, JSON_SAFE_INTEGER] = 0  # the requested duration of the lease
+    token: Annotated[int, JSON_SAFE_INTEGER] = 0  # the fencing token
+    # the less significant part of the version of the client's configuration
     epoch: Annotated[int, JSON_SAFE_INTEGER] = 0
-    lineage: Annotated[int, JSON_SAFE_INTEGER] = 0
+    lineage: Annotated[int, JSON_SAFE_INTEGER] = 0  # the more significant part of that version
 
 
 class Told(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,10 +88,10 @@ class Told(msgspec.Struct, frozen=True, kw_only=True):
     `wait_ms` is the time after which a retry may succeed; 0 means unknown.
     """
 
-    outcome: str
-    lock: str
+    outcome: str  # the value of a LockOutcome, such as "granted" or "held"
+    lock: str  # the name of the lock
     owner: str
-    token: int
+    token: int  # the fencing token
     expires_in_ms: int
     epoch: int
     lineage: int
@@ -102,11 +121,13 @@ class Unserved(Mistaken, frozen=True, kw_only=True):
     wait_ms: int | msgspec.UnsetType = msgspec.UNSET
 
 
+# For each HTTP status: the codes that the field `error` can have, some with an explanation after a colon.
 ERROR_DESCRIPTIONS = {
     "400": "bad-name, bad-request, bad-ttl",
-    "401": "unauthorized: no token, or nobody's",
+    "401": "unauthorized: no token, or nobody's",  # the bearer token is missing, or belongs to no client
+    # the client may not use this lock, or may not act for this owner
     "403": "forbidden: another's lock or name",
-    "408": "too-slow",
+    "408": "too-slow",  # the request body did not arrive in time
     "413": "too-large",
     "429": "too-many-requests",
 }
@@ -149,6 +170,7 @@ def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
             },
             "/healthz": {
                 "get": {
+                    # a health check: status 200 means that the service is working
                     "summary": "Whether it serves",
                     "security": [],
                     "responses": {"200": {"description": "It does"}},
@@ -162,6 +184,7 @@ def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
 
 
 def _responses() -> dict[str, Any]:
+    """Return the OpenAPI responses of a lock request, by HTTP status."""
     responses: dict[str, Any] = {}
     for status in sorted(set(STATUS_BY_OUTCOME.values())):
         outcomes = [outcome for outcome in LockOutcome if STATUS_BY_OUTCOME[outcome] == status]
@@ -171,7 +194,10 @@ def _responses() -> dict[str, Any]:
 
 
 def _error_responses(*codes: str, full_message: str = "") -> dict[str, Any]:
-    """Return the error responses with these status codes, plus those that any request can get."""
+    """Return the error responses with these status codes, plus those that any request can get.
+
+    `full_message` is the text for the outcome FULL (no room for another lock), if the request can have that outcome.
+    """
     unavailable_text = "unavailable: ask again after a second" + (f"; full: {full_message}" if full_message else "")
     return {code: _response(ERROR_DESCRIPTIONS[code], "Mistaken") for code in dict.fromkeys((*codes, "400", "429"))} | {
         "503": _response(unavailable_text, "Unserved"),

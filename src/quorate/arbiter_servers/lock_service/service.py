@@ -8,6 +8,9 @@ that a crash could undo.
 A batch that cannot be written is rolled back and answered with `Unavailable`. If the contents of the disk are in doubt,
 the service exits. After a start on a new or restored store, the service is *settling*: it grants nothing new until all
 earlier leases must have expired.
+
+The service has two interfaces, each with its own table of locks: the JSON API, and the *plain* text interface for
+scripts.
 """
 
 from __future__ import annotations
@@ -123,7 +126,7 @@ class LockService:
             locks_max=lock_max,
             settle_ms=plain_lease_ms if contents.is_new and configuration.plain else 0,
         )
-        self._is_unsettled = contents.is_new
+        self._is_unsettled = contents.is_new  # the store does not record yet that the settling time is over
         # Each entry decides one request, and returns the callback that answers it after the write.
         self._pending: list[Callable[[], Callable[[StoreError | None], None]]] = []
         self._has_requests = asyncio.Event()

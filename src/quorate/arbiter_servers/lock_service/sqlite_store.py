@@ -4,9 +4,12 @@ at a time.
 At each start, fencing tokens continue from at least the wall clock in milliseconds. So they do not go backwards even if
 the file is lost or restored from a backup.
 
-A restored file is detected by its marker (`store.RunMarker`): the run of the service that wrote it, and the number of
-batches. It counts as new (*unsettled*), as every file does after a boot, and nothing is granted until the longest lease
-may have expired.
+The file records which *run* (one start of the service) wrote it, and how many batches were written. A marker outside
+the file (`store.RunMarker`) holds the same two values, so a restored file does not match it. Such a file is
+*unsettled*: it may lack leases that are still valid, so nothing new is granted until the longest lease must have
+expired. A boot deletes the marker, so every file is unsettled after a boot.
+
+The columns `lineage` and `epoch` hold the newest version of the client cluster's configuration that has used a lock.
 """
 
 from __future__ import annotations
@@ -32,7 +35,8 @@ CREATE TABLE IF NOT EXISTS lock (
 CREATE TABLE IF NOT EXISTS counter (name TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;
 """
 _WRITE_LOCK_SQL = "INSERT OR REPLACE INTO lock VALUES (?, ?, ?, ?, ?, ?, ?)"
-_JSON_SPACE, _PLAIN_SPACE = "locks", "plain"  # the namespaces of the locks of the two interfaces
+# the namespaces of the locks of the JSON interface and of the plain text interface
+_JSON_SPACE, _PLAIN_SPACE = "locks", "plain"
 
 
 class SqliteStore:
@@ -41,9 +45,8 @@ class SqliteStore:
     def __init__(self, directory: Path, *, is_first: bool = False, run_directory: Path | None = None) -> None:
         """Open the store's file.
 
-        `is_first` says that the file is created for a service that has never run, so no lease can be outstanding if it
-        starts in this boot.
-        `run_directory` is passed to `RunMarker`.
+        `is_first` says that the file is being created for a service that has never run. If that service starts before
+        the next boot, no lease can be outstanding, so it need not wait. `run_directory` is passed to `RunMarker`.
 
         Raises `StoreError` with a remedy if the file cannot be used.
         """

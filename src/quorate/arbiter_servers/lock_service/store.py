@@ -39,8 +39,8 @@ class StoreContents(msgspec.Struct, frozen=True, kw_only=True):
     locks: tuple[Lock, ...]
     plain_locks: tuple[Lock, ...]
     last_token: int
-    # The store replaces a lost one or may be a restored one, and no service has waited out the old leases yet. So it
-    # may lack leases that are still valid.
+    # True if the store may lack leases that are still valid. That is so if it replaces a lost store or may have been
+    # restored from a backup, and no service has yet waited for the old leases to expire.
     is_new: bool
 
 
@@ -70,11 +70,12 @@ class Store(Protocol):
 
 
 class RunMarker:
-    """A marker of which run of the service last wrote the store, and how far it got.
+    """A small file that records which run (one start of the service) last wrote the store, and a count of how far it
+    got.
 
-    It is kept in a directory that is not backed up and that a boot empties. A store from another run, or one that is
-    behind the marker, is stale and does not know what was granted since. The marker is written before any client learns
-    of what is in the store.
+    The file is in a directory that is not backed up and that a boot empties. A store is stale if it names another run,
+    or if its count is lower than the marker's. A stale store lacks what was granted since. The marker is updated after
+    each write to the store, before any client learns the result.
     """
 
     def __init__(self, directory: Path | None) -> None:
@@ -85,8 +86,10 @@ class RunMarker:
         self._path = directory / "store-mark" if directory else None
 
     def matches(self, run: str, count: int) -> bool:
-        """Return whether a store with this run and this count is as it was left. Before the first run, the store names
-        the boot instead.
+        """Return whether a store with this run id and this count is as the service left it.
+
+        A store that was just created has had no run and has no marker. It holds the machine's boot id in place of a run
+        id, and matches until the next boot.
         """
         if self._path is None:
             return False

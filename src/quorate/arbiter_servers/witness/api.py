@@ -2,7 +2,9 @@
 split cluster continues.
 
 The witness gives its *grant* (a lock with a lease) to one partition, and *cuts* the power of the other nodes. Each node
-has its own token, and requests have the same checks and limits as those of the lock service.
+has its own bearer token, and requests have the same checks and limits as those of the lock service `quorate-arbiter`.
+After a start, the witness is *settling*: it grants nothing new while earlier grants may still be valid. The JSON output
+and the audit log call a partition a "side".
 
 | Request | Purpose |
 |---|---|
@@ -10,7 +12,7 @@ has its own token, and requests have the same checks and limits as those of the 
 | `POST /v1/clusters/NAME/grant` | acquire, renew, release or query the grant for the node's partition |
 | `POST /v1/clusters/NAME/power` | a node has another node powered off or on, or queries its power state |
 | `GET /v1/clusters/NAME` | what the witness knows |
-| `/metrics`, `/healthz` | |
+| `/metrics`, `/healthz` | metrics and health check |
 """
 
 from __future__ import annotations
@@ -58,22 +60,24 @@ Name = Annotated[str, msgspec.Meta(max_length=64)]
 
 
 class StateReport(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The state that a node reports about itself (`core/witness/choice.NodeState`)."""
+    """The state that a node reports about itself (`core/witness.NodeState`)."""
 
     boot_id: Name
-    members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)]
-    serves: Annotated[int, JSON_SAFE_INTEGER] = 0
+    members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)]  # the nodes in its membership
+    serves: Annotated[int, JSON_SAFE_INTEGER] = 0  # the number of resources that run on it
+    # the number of its heartbeat links whose NIC has no carrier
     faulty_links: Annotated[int, JSON_SAFE_INTEGER] = 0
-    leaving: bool = False
+    leaving: bool = False  # it is shutting down cleanly, and has stopped its resources
 
 
 class GrantRequest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A node's request for the grant. `members` is the partition for which the node asks."""
 
-    operation: Literal["acquire", "renew", "release", "look"]
+    operation: Literal["acquire", "renew", "release", "look"]  # "look" only queries the grant
     members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)] = ()
-    ttl_ms: Annotated[int, JSON_SAFE_INTEGER] = 0
-    token: Annotated[int, JSON_SAFE_INTEGER] = 0
+    ttl_ms: Annotated[int, JSON_SAFE_INTEGER] = 0  # the requested duration of the lease
+    token: Annotated[int, JSON_SAFE_INTEGER] = 0  # the fencing token of the lease to renew or release
+    # with `lineage`, the version of the node's configuration; an older version than the recorded one is refused
     epoch: Annotated[int, JSON_SAFE_INTEGER] = 0
     lineage: Annotated[int, JSON_SAFE_INTEGER] = 0
 
@@ -234,7 +238,11 @@ class WitnessApi(JsonApi):
     async def _contest_grant(
         self, cluster_state: _ClusterState, partition: Partition, lock_request: locks.LockRequest
     ) -> str:
-        """Return why the partition may not take a free grant. Return "" if it may, or if the lock itself will decide."""
+        """Let the partition compete with the others for a free grant, and wait for the result.
+
+        Return why the partition has lost, or "" if it has won. Also return "" if the grant is held, the request is
+        stale or the witness is settling: the lock service then gives the answer.
+        """
         lock = self._service.table.lock(lock_request.lock)
         if lock.is_leased(clock.now()) or locks.is_stale(lock, lock_request) or self._service.settling_ms():
             return ""
@@ -248,7 +256,7 @@ class WitnessApi(JsonApi):
     ) -> Response:
         self._metrics.requests.labels("witness", lock_request.operation.value, outcome.value).inc()
         remaining_ms = max(0, (lock.expires_at - clock.now()) // MILLISECOND) if lock.lease_ms else 0
-        body = openapi.Told(
+        body = openapi.Told(  # the lock service's response body
             outcome=outcome.value,
             lock=lock_request.lock,
             owner=lock.owner,
@@ -276,9 +284,11 @@ class WitnessApi(JsonApi):
                 "nodes": [
                     {
                         "node": name,
-                        "heard": name in fresh_states,
+                        "heard": name in fresh_states,  # the node has reported recently
+                        # its membership
                         "sees": list(fresh_states[name].members) if name in fresh_states else [],
                         "serves": fresh_states[name].resource_count if name in fresh_states else 0,
+                        # the witness has powered it off
                         "cut": cluster_state.witness.is_powered_off(name, now),
                     }
                     for name in cluster_state.nodes

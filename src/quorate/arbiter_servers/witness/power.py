@@ -80,7 +80,7 @@ async def run_fence_action(node: ServedNode, action: str, settings: AgentSetting
             exit_status = await _run(power, action, settings or DEFAULT_AGENT_SETTINGS)
         except PowerError as error:
             return PowerResult(is_done=False, message=str(error), state="unknown")
-        if exit_status.timed_out or exit_status.survives:
+        if exit_status.timed_out or exit_status.survives:  # `survives`: the agent could not be killed
             return PowerResult(
                 is_done=False, message=f"{power.agent} did not end within {power.timeout_ms} ms", state="unknown"
             )

@@ -3,6 +3,9 @@
 `/duty` opens the incident that an alert is about; a `Duty` says which node, resource and time that was. `/answer`
 accepts the answer to an alert's question. `host.alerts.answering` decides what a request to `/answer` does, and this
 module shows the result as a console page.
+
+In these links, the query parameter `t` is the link's token, and `s` is its signature. A field named `said` is a
+localized message.
 """
 
 from __future__ import annotations

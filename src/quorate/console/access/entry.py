@@ -1,9 +1,12 @@
 """Authenticates requests to the web console, and provides the routes `/enter` (for a one-time link), `/leave` and the
 CA certificate.
 
-The credential that a browser or program sends is called a *proof*: a session cookie or a bearer token. It is passed to
-the node's peer RPC service, which identifies the user (`peer_requests/visitors`). A *duty* session comes from the link
-in an alert, and is limited to one incident.
+Terms:
+- proof: the credential that a browser or program sends, either a session cookie or a bearer token.
+- peer RPC service: the node's service that checks a proof and identifies the user (`peer_requests/visitors`). The
+  module `visits` defines the requests to it.
+- duty session: a session that comes from the link in an alert, and is limited to one incident. A `Duty` says what the
+  alert was about.
 """
 
 from __future__ import annotations
@@ -40,6 +43,7 @@ PROGRAM_PATHS = ("/api/", "/metrics")  # the paths that programs request
 SIGN_IN_COMMAND = "quorate console open"
 ANSWER_SECONDS = 15.0
 _ALERT_COOKIE_SUFFIX = "-duty"  # the name suffix of the cookie for a session from an alert link
+# The HTTP status for each refusal code of the peer RPC service. Any other code gives 401.
 _STATUS_BY_CODE = {
     "forged-link": 403,
     "used-link": 410,
@@ -87,6 +91,7 @@ class SessionGate:
         return await self._authenticate(await self._first_valid(cookies))
 
     async def _authenticate(self, proof: str) -> Authentication:
+        # `Judge` asks to which user a proof belongs
         identity = await self._call(visits.Judge(proof=proof), AuthenticatedUser)
         principal = Principal(
             user=identity.user,
@@ -109,17 +114,21 @@ class SessionGate:
         parameters = dict(request.query_params)
         if request.headers.get("content-type", "").startswith(FORM_TYPE):
             parameters |= parse_form(FORM_TYPE, body)
+        # `code` comes from a login link; `t` and `s` are the token and the signature of an alert link
         code, link, signature = (parameters.get(name, "") for name in ("code", "t", "s"))
         if not (proofs := tuple(self._cookies(request))) and not code and not link:
             return ""
         try:
+            # `Guest` asks who sent a request to a public page
             return await self._call(visits.Guest(proofs=proofs, code=code, link=link, mark=signature), str)
         except Refused:
             return ""
 
     async def _is_valid(self, proof: str) -> bool:
-        """Return whether a proof is still valid. It is unless the peer RPC service rejects it, so a restart of that
-        service signs nobody out.
+        """Return whether a proof is still valid.
+
+        A proof counts as valid unless the peer RPC service rejects it. If that service does not answer, the result is
+        True, so that its restart signs nobody out.
         """
         try:
             await self._call(visits.Judge(proof=proof), AuthenticatedUser)
@@ -188,6 +197,8 @@ class SessionGate:
 
 
 class _Refusal(msgspec.Struct):
+    """The part of a refusal's data that holds its localized message."""
+
     said: Said = ""
 
 

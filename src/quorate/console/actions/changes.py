@@ -299,8 +299,8 @@ def change_value(change: StagedChange, context: PlanContext) -> Change:
 
 
 # Secrets are masked when the configuration is downloaded. When the masks come back in an upload, they are replaced with
-# the current values. This is done only where the value would be masked again. Under another name a secret would be
-# shown to users who may not see it, so there the mask stays.
+# the current values. This is done only where the restored value would be masked again on the next download. If a user
+# has moved a mask under another name, the secret would be shown there to users who may not see it, so that mask stays.
 
 
 Element = etree._Element

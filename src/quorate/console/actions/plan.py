@@ -1,5 +1,13 @@
-"""Plans an action of the web console (standby, move, fence and so on): its predicted effects, and the requests to the
-manager, the node's main daemon, that execute it.
+"""Plans an action of the web console (standby, move, fence and so on): its predicted effects, and the requests that
+execute it.
+
+Terms:
+- manager: the node's main daemon, to which the requests go.
+- effects: what the cluster would do because of the action. The user sees them in a preview.
+- `Text`: a message for the user. Its `said` is the localized form. `effect_text` builds one from a level and a code of
+  the message table `effects`.
+- question: a decision about a lost node that only an operator can make. The answer (`word`) is "now" to fail over at
+  once, "no" to forbid the failover, or "off" to confirm that the node is off.
 
 A configuration change is sent as one patch against the current configuration. The manager applies it atomically, or
 refuses it if the configuration has changed in the meantime.
@@ -313,7 +321,7 @@ def _visible_effects(
         name: seconds for name, seconds in prediction.downtime_s.items() if not mentions_any(name, hidden_names)
     }
     stopped = tuple(name for name in prediction.stopped if not mentions_any(name, hidden_names))
-    started = tuple(
+    started = tuple(  # a clone is named once, without instance numbers
         dict.fromkeys(name.partition(":")[0] for name in prediction.started if not mentions_any(name, hidden_names))
     )
     return Effects(
@@ -362,6 +370,7 @@ def _summary(
     if stopped:
         return effect_text("error", "stops", names=stopped)
     if downtime_s:
+        # these services are down for a while
         return effect_text("warning", "away", names=tuple(downtime_s), longest_ms=int(max(downtime_s.values()) * 1000))
     if started:
         return effect_text("notice", "starts", names=started)
@@ -417,6 +426,7 @@ def _fencing_effects(context: PlanContext, node: str, action: str) -> Effects:
     happens.
     """
     cib = parse_cib(context.full_status)
+    # the node has promised that its watchdog resets it even if it runs no service
     has_watchdogs = any(entry.node == node and entry.promise.resets_when_idle for entry in context.full_status.promises)
     unfenceable = unfenceable_nodes(cib, context.now, has_watchdogs=has_watchdogs)
     reason = next((candidate.reason for candidate in unfenceable if candidate.node == node), None)

@@ -31,9 +31,9 @@ from quorate.tools.pacemaker_commands import execute
 
 from ..values import Cleanup, Clear, ConsoleAction, Maintenance, Move, Run, Standby
 
-# The command line (argv) for each action. Names come from the configuration, so they can be any word. `forever` follows
-# a node name because `crm node` would otherwise take a last argument such as `reboot` for a lifetime. Resources are
-# moved and cleaned up with `crm_resource`, which is what `crm resource` calls.
+# The command line (argv) for each action. Node and resource names come from the configuration, so a name can be any
+# word. `forever` is appended after a node name, because `crm node` would otherwise mistake a node that is named
+# `reboot` for a lifetime. Resources are moved and cleaned up with `crm_resource`, which is what `crm resource` calls.
 
 
 Command = tuple[str, ...]
@@ -243,7 +243,8 @@ def difference_between(current: Cib, target: Cib, now: int, *, is_complete: bool
     result = current.copy() if is_complete else target
     if is_complete and (refusal := apply_stored_change(result, change_of(xml, now), is_new=True)):
         raise CommandFailed(ExitCode.CONFIG, refusal)
-    lines = format_difference(current, result)  # Also omits what the cluster would put back.
+    # `result` is the CIB as the cluster would store it, so changes that the cluster would undo are not listed.
+    lines = format_difference(current, result)
     return Difference(patch=xml, lines=tuple(lines)) if lines else Difference()
 
 

@@ -1,6 +1,9 @@
 """API endpoints for actions (standby, move, fence and so on), staged configuration changes and proofs (fault
 simulations).
 
+A *staged change* is an uploaded configuration that is not committed yet. The *effects* of an action or change are what
+the cluster would do because of it. In a `Refused`, `rc` is Pacemaker's exit code for the error.
+
 The request body holds the fields of the action that are not in the path, and may be omitted if none is needed.
 `?dry_run=true` returns the effects and an ETag, and `If-Match` makes the action conditional on that ETag. A request
 that is sent twice with the same `Idempotency-Key` is executed once.

@@ -196,7 +196,7 @@ RETRY_MS = 1_000
 
 async def on_get_events(cluster: Cluster, request: Request) -> StreamingResponse:
     """Return the event stream for the requesting user. A refusal is raised before the stream begins."""
-    etags = cluster.events(request.state.visitor)
+    etags = cluster.events(request.state.visitor)  # `visitor` is the authenticated user
     first_etag = await anext(etags)
     headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
     return StreamingResponse(_event_stream(first_etag, etags), headers=headers, media_type="text/event-stream")

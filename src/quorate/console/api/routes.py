@@ -42,6 +42,7 @@ def _cached_openapi_document() -> dict[str, object]:
 
 def _make_route_handler(cluster: Cluster, row: Endpoint) -> Callable[[Request], Awaitable[Response]]:
     async def on_request(request: Request) -> Response:
+        # `visitor` is the authenticated user
         call = ApiCall(cluster=cluster, principal=request.state.visitor, request=request)
         return _response(request, await row.handler(call))
 

@@ -4,7 +4,12 @@ An action is planned against the current state, compared by ETag with the effect
 submitted to the manager, the node's main daemon. This module decides what an ETag guarantees, and ensures that an
 idempotency key is used for only one action.
 
-A `proof` string is the user's credential, whereas a `Proof` is the result of a fault simulation.
+Terms:
+- effects: what the cluster would do because of an action or change.
+- principal: the authenticated sender of a request. If its `incident` is set, it came through the signed link in an
+  alert, and may only answer the question of that incident.
+- view (`VisibleStatus`): the cluster status, both complete and as one user may see it.
+- A `proof` string is the user's credential, whereas a `Proof` is the result of a fault simulation.
 """
 
 from __future__ import annotations
@@ -115,7 +120,10 @@ class Submitter:
         while True:
             try:
                 answer = await self._connection.ask(
-                    protocol.Fate(serial=0, request=id, user=CONSOLE_USER, client=CLIENT), CHANGE_TIMEOUT_SECONDS, proof
+                    # `Fate` asks for the outcome of an earlier request
+                    protocol.Fate(serial=0, request=id, user=CONSOLE_USER, client=CLIENT),
+                    CHANGE_TIMEOUT_SECONDS,
+                    proof,
                 )
             except ManagerUnavailable as error:
                 if asyncio.get_running_loop().time() > deadline:
@@ -353,6 +361,7 @@ class ActionService:
             cib = await self._run_in_worker(
                 principal, self._workers.documents, cib_with_change, self._find_change(context, name), context
             )
+        # `present` is the CIB to compare with
         task = Task(settings=context.settings, cib=cib, present=current_cib if name else b"")
         return self._proofs.start_proof(task, name, _epoch(context), queue_key_of(principal))
 
@@ -388,6 +397,7 @@ class ActionService:
 
 
 def _epoch(context: PlanContext) -> str:
+    """Return the version of the configuration, in the form ADMIN_EPOCH.EPOCH."""
     return ".".join(map(str, epoch_of(parse_cib(context.full_status))))
 
 

@@ -63,6 +63,7 @@ class ManagerConnection:
         `proof` is the credential of the user on whose behalf it is sent. Raises ManagerUnavailable.
         """
         if proof:
+            # wrap the request so that it is forwarded on behalf of that user
             request = visits.For(proof=proof, request=cast(protocol.Request, request))
         writer = await self._open()
         self._serial += 1

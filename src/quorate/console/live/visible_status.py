@@ -1,10 +1,13 @@
 """The cluster status as each user of the web console may see it: what the manager (the node's main daemon) returns for
 a query in that user's name.
 
-This module caches the status and decides which users share a cache. To predict the effects of an action for a user who
-is restricted by ACLs, the whole cluster is needed too; for that the console uses its own view, which has no secrets. A
-client that came through the signed link in an alert sees only that incident. A `proof` is a user's credential: a
-session cookie or a token.
+This module caches the status and decides which users share a cache.
+
+The console also has its *own view*: the whole status without secrets, which it queries in its own name. It needs that
+view to predict the effects of an action for a user who is restricted by ACLs.
+
+A `Principal` is the authenticated sender of a request, and its `proof` is its credential: a session cookie or a token.
+If its `incident` is set, it came through the signed link in an alert, and sees only that incident.
 """
 
 from __future__ import annotations
@@ -99,8 +102,8 @@ class StatusCache:
     ) -> T:
         """Return the result of `compute` for this reply. It runs in a thread, once for all callers with the same key.
 
-        If `compute` runs the scheduler, `queue_key` names the user in whose turn it runs. Raises Refused if that user
-        has too many requests waiting.
+        If `compute` runs the scheduler, pass the user's `queue_key`, so that the computation waits in the scheduler
+        queue on behalf of that user. Raises Refused if that user has too many requests waiting.
         """
         run_in_thread = partial(self._run_on_scheduler_thread, queue_key) if queue_key else asyncio.to_thread
         future = self._derived_values.get(key) if reply is self._reply else None

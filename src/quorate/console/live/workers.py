@@ -88,7 +88,7 @@ class Workers:
         self.decisions = WorkQueue(1, ACTION_TIMEOUT_SECONDS)  # Direct requests to the manager, such as fencing a node.
         # Changes to the cluster, whose cost depends only on the size of the cluster.
         self.actions = WorkQueue(2, ACTION_TIMEOUT_SECONDS)
-        # Configurations that a user has uploaded.
+        # Configurations that a user has uploaded. This queue gets the processes that the two other queues do not use.
         self.documents = WorkQueue(PROCESSES_MAX - 3, DOCUMENT_TIMEOUT_SECONDS, is_low_priority=True)
         self._pool: WorkerPool | None = None
 

@@ -1,8 +1,15 @@
 """The `quorate_*` metrics of the console's `/metrics` endpoint, which ha_cluster_exporter does not have.
 
-Every sample has a `cluster` label, so that alert rules can join the samples of different nodes. An *arbiter* is a third
-party that helps to decide quorum, the *store* is the two-node key-value store, and a *storage set* is a RAID array on
-disks that two controllers share. The *verdict* is the ranked summary of the cluster's state.
+Every sample has a `cluster` label, so that alert rules can join the samples of different nodes. In the help texts, a
+"row" is a sample.
+
+Terms:
+- manager: the node's main daemon, whose status reply is the source of the values.
+- arbiter: a third party that helps to decide quorum. The enum `Verdict` lists its possible answers.
+- verdict (the function and the metric): a summary of the cluster's state, as a list of statements ranked by importance.
+- store: the two-node key-value store. A program *wins* a key there, as a database primary wins its leader key.
+- storage set: a RAID array on disks that two controllers share. Its *home* is the controller on which it normally runs.
+  It is *whole* if it is not degraded.
 """
 
 from __future__ import annotations
@@ -192,8 +199,10 @@ def add_storage_samples(samples: Samples, cluster: str, ws: WorkingSet) -> None:
 
 
 def _reachable_volumes(state: SetState) -> dict[str, bool]:
-    """Return whether clients can reach each volume. Only the best path counts, because the other controller merely
-    forwards to it.
+    """Return whether clients can reach each volume.
+
+    For an iSCSI volume, only the direct path through the controller that runs the set counts, because the other
+    controller merely forwards to that one.
     """
     disks = {volume: any(path.is_direct for path in paths) for volume, paths in state.paths.items()}
     return disks | {volume: not stopped_resources for volume, stopped_resources in state.missing_resources.items()}

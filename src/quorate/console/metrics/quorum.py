@@ -64,6 +64,7 @@ def _add_ring_samples(samples: Samples, reply: StatusReply, settings: Settings |
     """Add the state of each link. A link does not count as faulty just because a peer is offline."""
     online_nodes = {node.name for node in reply.nodes if node.in_view}
     faulty_links = {link.link for link in reply.links if not link.up and link.peer in online_nodes}
+    # the id of the current membership, which is shown as Corosync's ring id
     counter, coordinator, _ = reply.view
     addresses = _addresses(reply, settings)
     for number, (name, address) in enumerate(addresses.items()):
@@ -116,4 +117,5 @@ def add_disk_samples(
         times = disk_timing.times_of(settings, arbiter)
         if times.watchdog_ms:
             samples.put(TIMEOUTS, times.watchdog_ms / 1000, device=device, type="watchdog")
+            # the time from a poison pill until the node is certainly off
             samples.put(TIMEOUTS, disk_timing.death_ms(times) / 1000, device=device, type="msgwait")

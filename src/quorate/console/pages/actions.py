@@ -1,7 +1,12 @@
 """The web console's confirmation pages for actions (standby, move, fence and so on) and for staged changes (uploaded
 configurations that are not committed yet).
 
-A page shows the predicted effects. Submitting its form either has exactly those effects or does nothing.
+A page shows the predicted *effects*: what the cluster would do because of the action. Submitting its form either has
+exactly those effects or does nothing.
+
+An `Answer` is the action that answers a *question*, a decision about a lost node that only an operator can make. Its
+`word` is "now" (fail over at once), "no" (do not fail over) or "off" (the node is off). `i18n` turns a message code
+into text in the user's language; the texts of "pages.*" are in `model/words/english/pages`.
 """
 
 from __future__ import annotations
@@ -146,7 +151,8 @@ def target_page_url(action: ConsoleAction) -> str:
 
 def effects_summary(view: PageView, effects: Effects) -> Element:
     """Return the summary of the effects, which appears above the buttons."""
-    # The doctor also reports what the action leaves behind. Show it only once.
+    # `effects.leaves` has notes on what the action leaves behind, such as a constraint. The findings of the doctor (the
+    # configuration checker) may report the same thing, so show it only once.
     leftover_commands = {note.command for note in effects.leaves if note.command}
     return element(
         "div",
@@ -176,7 +182,7 @@ def _command(text: Text) -> Child:
 def _effects_details(view: PageView, effects: Effects) -> list[Element]:
     """Return the collapsed details of the effects, which appear below the buttons."""
     i18n, details = view.i18n, []
-    if len(effects.stopped_s) > 1:
+    if len(effects.stopped_s) > 1:  # the estimated downtime of each resource
         downtimes = sorted(effects.stopped_s.items(), key=lambda item: -item[1])
         rows = [
             element("div", element("dt", name), element("dd", i18n.format_duration(seconds)))
@@ -219,6 +225,7 @@ def confirmation_page(
         i18n("pages.ask-title"),
         back_link(i18n, target_page_url(action), i18n("pages.back")),
         _refusal_note(view, refusal) if refusal else None,
+        # "ask-behind" is the punctuation that turns the label into a question
         element("h1", label, i18n("pages.ask-behind")),
         element("p", explanation, class_="soft") if (explanation := _explanation(i18n, action, view.status)) else None,
         effects_summary(view, effects),
@@ -250,6 +257,7 @@ def confirmation_page(
 def _refusal_note(view: PageView, refusal: Refused) -> Element:
     i18n = view.i18n
     text: Child = (
+        # 412: the effects have changed since the preview
         i18n("pages.overtaken") if refusal.status == 412 else [i18n("pages.not-done"), " ", i18n.text(refusal.text)]
     )
     return element("p", icon("warning"), element("span", text), class_="note warning", role="alert")

@@ -1,7 +1,9 @@
 """The web console's page of an incident (a failure and the cluster's response): its start and end, a drawn timeline,
 and the list of its events.
 
-In a `TimeLine`, a `Mark` is one event, and a `Bar` is a period in which a service ran on a node.
+In a `TimeLine`, a `Mark` is one event, and a `Bar` is a period in which a service ran on a node. If
+`view.principal.incident` is set, the user came through the link in an alert and may see only this incident, so the page
+has no links to other pages.
 """
 
 from __future__ import annotations

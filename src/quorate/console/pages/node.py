@@ -77,11 +77,12 @@ def _notes(view: PageView, node: Node) -> Iterator[str]:
             yield i18n(
                 "pages.memory-most", name=largest_service, needed=_format_gib(node.services_memory_mib[largest_service])
             )
-    if node.promise is not None:
+    if node.promise is not None:  # the node's guarantee to self-fence within a known time
         yield i18n.plain(node.promise)
+    # its programs hold keys in the two-node key-value store, as a database primary does
     if node.store_keys:
         yield i18n("pages.has-primary")
-    if node.has_claims:
+    if node.has_claims:  # it holds named locks of `quorate claim`
         yield i18n("pages.has-claims")
     if node.is_dc:
         yield i18n("pages.is-dc")

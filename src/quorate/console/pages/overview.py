@@ -67,7 +67,7 @@ def overview_page(view: PageView) -> Element:
 
 
 def _repeats_question(view: PageView, note: Text) -> bool:
-    """Return whether a note repeats an open question in terms of commands. Such a note is placed below the question's
+    """Return whether a note names the command that answers an open question. Such a note is placed below the question's
     buttons.
     """
     return any(
@@ -113,6 +113,7 @@ def questions(view: PageView, open_questions: Iterable[Question]) -> list[Elemen
 
 def _question(view: PageView, question: Question) -> Element:
     i18n = view.i18n
+    # a user who came through the link in an alert may also answer
     may_answer = view.may_act or bool(view.principal.incident)
     choices: Child = [
         button(

@@ -1,8 +1,12 @@
 """The web console's page of a proof (a simulation of every single fault). It lists what each fault would cause, the
 worst first.
 
-A fault's *verdict* is its outcome. For a staged configuration change, each fault is also marked as better or worse than
-before.
+A fault's *verdict* is its outcome; "not-played" means that it could not be simulated. A proof is either of the current
+configuration or of a *staged change*, an uploaded configuration that is not committed yet.
+
+Two fields are named `change`. `proof.change` is the id of the staged change, or "". `fault.change` is "better" or
+"worse" if the staged change alters the fault's outcome, and `fault.was` is then the previous outcome. Fields whose
+names begin with `said` hold localized messages.
 """
 
 from __future__ import annotations
@@ -84,7 +88,7 @@ def _is_bad(proof: Proof, fault: Fault) -> bool:
 def _proof_icon(proof: Proof | None) -> Mark:
     if proof is None or proof.state != "done":
         return "notice" if proof is None else "busy" if proof.state == "running" else "warning"
-    is_weak = bool(proof.powerless) or any(
+    is_weak = bool(proof.powerless) or any(  # `powerless` has warnings about fence devices that cannot work
         _is_bad(proof, fault) or fault.verdict == "not-played" for fault in proof.faults
     )
     return "warning" if is_weak else "ok"
@@ -103,6 +107,7 @@ def _summary(i18n: Localizer, proof: Proof | None) -> Child:
     return [
         stale_note,
         [element("p", i18n("pages.proof-powerless"), " ", i18n.english(warning)) for warning in proof.powerless],
+        # the cluster is in maintenance mode, and was simulated as if it were not
         element("p", i18n("pages.proof-maintained")) if proof.is_maintained else None,
         element("p", summary, class_="soft"),
         element("p", i18n("pages.proof-without", names=left_out)) if left_out else None,

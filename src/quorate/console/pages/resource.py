@@ -114,6 +114,7 @@ def _failures_section(view: PageView, resource: Resource) -> Element | None:
         row(
             "warning",
             i18n("pages.failure", operation=failure.operation, node=failure.node, reason=format_failure(i18n, failure)),
+            # `said` is the agent's exit reason, and `told` is the same as a localized message
             element("q", i18n.text(Text(text=failure.said, said=failure.told))) if failure.said else None,
             i18n.time(failure.at) if failure.at is not None else None,
         )
@@ -152,7 +153,7 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
     can_move = _may_act(view, resource) and node_reasons.verdict == "possible" and not runs_on_node
     moves = [
         element("li", i18n.text(suggestion), [" ", element("code", suggestion.command)] if suggestion.command else None)
-        for suggestion in node_reasons.moves
+        for suggestion in node_reasons.moves  # suggestions for what would move the resource to this node
         if not (can_move and suggestion.command.startswith(MOVE_COMMANDS))  # The button replaces this command.
     ]
     return element(
@@ -189,9 +190,9 @@ def _children_section(view: PageView, resource: Resource) -> Element | None:
     )
 
 
-# Reasons why a resource may or may not run on a node, worded for a reader who does not know the configuration. A kind
-# of reason that is not listed here, or whose details exist only in its own message, is shown as `quorate explain` words
-# it.
+# Reasons why a resource may or may not run on a node, worded for a reader who does not know the configuration. Some
+# kinds of reason are not listed here, among them those whose details exist only in the reason's own message. They are
+# shown in the wording of `quorate explain`.
 
 
 INFINITY = 1_000_000

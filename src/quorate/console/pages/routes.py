@@ -1,7 +1,12 @@
 """The routes of the web console's HTML pages, and their request handlers.
 
-A *change* is an uploaded configuration that is not committed yet, and a *proof* is a simulation of every single fault.
-`Done` is the result of an executed action.
+Terms:
+- principal: the authenticated user (`request.state.visitor`). If its `incident` is set, the user came through the link
+  in an alert, and may see only that incident.
+- change: an uploaded configuration that is not committed yet.
+- effects: what the cluster would do because of an action or change.
+- proof: a simulation of every single fault.
+- `Done`: the result of an executed action.
 """
 
 from __future__ import annotations

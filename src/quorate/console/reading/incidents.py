@@ -1,9 +1,17 @@
 """Recent incidents for the web console, with their timelines and open questions.
 
-An incident is a failure and everything that followed from it, and a `Fact` is one of its events. The incidents are
-reconstructed by `tools/history/incidents` from what the cluster remembers. This module assigns their ids. An id is
-built from names and the node's boot id, so it is the same on every node and an alert can refer to it. An incident in
-which two nodes were lost therefore has two ids, each of which describes one node.
+Terms:
+- incident: a failure and everything that followed from it. `tools/history/incidents` reconstructs each from what the
+  cluster remembers, as a `grouping.Incident`. The code here calls that the `history`, and `Incident` is the value that
+  the console shows.
+- `Fact`: one event of an incident.
+- question: a decision about a lost node that only an operator can make. The answers are "now" (fail over at once), "no"
+  (do not fail over) and "off" (the node is off).
+- promise: a node's guarantee to stop its services or self-fence within a known time after it loses contact.
+
+This module assigns the ids of the incidents. An id is built from names and the node's boot id, so it is the same on
+every node and an alert can refer to it. An incident in which two nodes were lost therefore has two ids, each of which
+describes one node.
 """
 
 from __future__ import annotations
@@ -89,6 +97,7 @@ def _node_incidents(snapshot: ClusterSnapshot, history: grouping.Incident) -> It
     """Yield an incident for each node that was lost or fenced."""
     requests = {fence.id: fence for fence in snapshot.reply.fences}
     node_boots = dict.fromkeys(
+        # the key of a LOST fact is the node's boot id, and that of a FENCING fact is the id of the request
         (fact.node, fact.key if fact.kind is FactKind.LOST else requests[fact.key].boot_id)
         for fact in history.facts
         if fact.kind is FactKind.LOST or fact.kind is FactKind.FENCING
@@ -278,6 +287,7 @@ def _marks(fact: Fact) -> Iterator[Mark]:
         case FactKind.WAIT_EXPIRED if fact.is_promise_expired:
             yield _mark(fact, "decision", cluster_text("notice", "mark-expired", node=node))
         case FactKind.WAIT_EXPIRED:
+            # the node is assumed to be off without having been fenced
             yield _mark(fact, "decision", cluster_text("warning", "mark-lapsed", node=node))
         case FactKind.REJOINED:
             yield _mark(fact, "return", cluster_text("ok", "mark-return", node=node))

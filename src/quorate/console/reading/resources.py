@@ -1,8 +1,12 @@
 """Builds the web console's values for resources: their states, locations and failures, and the explanation of their
 placement.
 
-`Known` is the scheduler's resource type, and `Resource` is the console's. The state of a resource comes from
-`quorate.core.doctor.resource_state`.
+`Known` is the scheduler's resource type, and `Resource` is the console's. `ws` is the scheduler's working set. The
+state of a resource comes from `quorate.core.doctor.resource_state`. A short string such as "failed-there" is the code
+of a message in `quorate.model.words.english.cluster`.
+
+A placement explanation gives each node a *verdict*, which says whether the resource can run there
+(`_VERDICTS_BEST_FIRST`). A *trial* is a possible change that would move the resource to another node.
 """
 
 from __future__ import annotations
@@ -33,7 +37,7 @@ _KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] 
     ResourceVariant.CLONE: "clone",
     ResourceVariant.BUNDLE: "bundle",
 }
-# No operation is in progress, and the state is not an error in itself.
+# The states in which no operation is in progress, and which are not errors in themselves.
 STABLE_STATES = ("running", "disabled", "stopped")
 
 
@@ -128,6 +132,8 @@ def _problem_text(
         return cluster_text("error", "where-unknown", nodes=tuple(node.name for node in rsc.running_on))
     if own_failures and state in ("failed", "blocked", "stopped"):
         last_failure = max(own_failures, key=lambda failure: failure.at or 0)
+        # Prefer the agent's exit reason (`told` is localized, `said` is plain text) to the name of the result
+        # (`said_reason` is localized, `reason` is plain text).
         reason = last_failure.told or last_failure.said or last_failure.said_reason or last_failure.reason
         return cluster_text(
             "error",
@@ -155,7 +161,7 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
 
     For a clone, each node is described by the instance that fits it best.
     """
-    waiting = snapshot.reply.waiting
+    waiting = snapshot.reply.waiting  # What the cluster is waiting for before it can act.
     if causes.find(snapshot.ws, name) is None:
         return None
     if (

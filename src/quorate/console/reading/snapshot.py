@@ -1,6 +1,7 @@
 """A snapshot of the cluster status as one user may see it. It is the input of the other modules in this package.
 
-The manager's reply contains only what that user may see, which is what `crm_mon` would show them.
+It is built from a status reply of the manager, the node's main daemon. The reply contains only what that user may see,
+which is what `crm_mon` would show them.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def ws(self) -> WorkingSet:
+        """The scheduler's working set: the nodes and resources that it has read from the CIB."""
         return self.status.ws
 
 

@@ -1,7 +1,15 @@
 """Builds the web console's `Status` value from one snapshot, including the verdict, nodes, links and arbiters.
 
-The *verdict* is the ranked summary of the cluster's state, and each `Point` is one item of it. An *arbiter* is a third
-party that helps to decide quorum. The *manager* is the node's main daemon, whose reply the snapshot holds.
+Terms:
+- manager: the node's main daemon. The snapshot holds its status reply.
+- verdict: the ranked summary of the cluster's state. Each `Point` is one statement of it, and `Point.step` is the
+  action that the operator should take next.
+- arbiter: a third party that helps to decide quorum. Its *grant* is a lease on its votes.
+- promise: a node's guarantee to self-fence within a known time after it is cut off.
+- `Sentence`: a localized message, made of a code and fields. `Said` is a `Sentence` or a plain string, and fields named
+  `said...` hold such messages.
+
+`Known` is the scheduler's node type, and `Node` is the console's. `ws` is the scheduler's working set.
 """
 
 from __future__ import annotations
@@ -117,9 +125,11 @@ def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
 
 # Verdicts whose reason is already given by the manager's own messages, which are shown too.
 _CODES_EXPLAINED_BY_MANAGER = ("no-quorum", "stands-still", "warned")
-# The code prefix of next steps to show here. The others come from the manager, whose messages are shown too.
+# A point's next step is shown as a separate text only if its message code has this prefix. Other next steps come from
+# the manager, whose messages are shown anyway.
 _OWN_CODE_PREFIX = "cluster."
-# Where an operator must decide, showing the command for only one of the two answers does not help.
+# The command with which an operator answers whether to fail over. It is not shown, because the command for only one of
+# the two possible answers does not help.
 _ANSWER_COMMAND = "quorate takeover"
 _EQUIVALENT_CODES = {  # For a message of the manager: the code of the verdict point that says the same.
     "manager.thin-quorum": "cluster.next-quorum",
@@ -230,6 +240,8 @@ def _has_pending_operation(ws: WorkingSet) -> bool:
 
 Health = Literal["green", "yellow", "red"]
 _BAD_HEALTH_COLOURS: tuple[Health, ...] = ("red", "yellow")
+# The answers with which an arbiter refuses: another node holds its grant, it has recorded a newer configuration, or it
+# vetoes this partition.
 _REFUSING_ANSWERS = ("held", "stale", "objects")
 POSTPONING_KINDS = ("manual", "delay")  # Kinds of arbiter that only delay a failover.
 
@@ -241,6 +253,7 @@ def nodes(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[No
     reply = snapshot.reply
     fencing = pending_fencings(reply)
     usage = {node_usage.node: node_usage for node_usage in reply.usage}
+    # By node: the keys and claims that its programs hold in the two-node key-value store.
     store_holdings = dict(reply.won)
     promises = {entry.node: entry for entry in reply.promises}
     for member in sorted(reply.nodes, key=lambda node: node.id):
@@ -305,6 +318,7 @@ def shown_attributes(node: Known | None) -> dict[str, str]:
 
 
 def _state_since(reply: protocol.StatusReply, member: protocol.NodeInfo, state: NodeState) -> int | None:
+    """Return when a node that is off was fenced, or when any other node was lost. Return None if that is unknown."""
     if state == "off":
         fences = [fence for fence in reply.fences if fence.target == member.name and fence.action != "on"]
         end_times = [fence.ended_at for fence in fences if fence.state == "success"]

@@ -167,6 +167,7 @@ def attribute_limit_refusal(xml: bytes | None) -> ChangeRefusal | None:
         return None  # The error is reported when the change is applied.
     for element in root.iter(etree.Element):
         if (len(element) if element.tag == "change-list" else len(element.attrib)) > ATTRIBUTES_MAX:
+            # `flaw_of_crowded` builds the diagnostic for an element with too many attributes.
             return ChangeRefusal(RC_DATA, flaw_of_crowded(element, ATTRIBUTES_MAX).said)
     return None
 
@@ -221,6 +222,7 @@ def _dry_run_refusal(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
     except MemoryError:
         raise
     except Exception as error:
+        # `FAULT` is the return code for an unexpected exception.
         return ChangeRefusal(FAULT, say("refusals.fault", kind=type(error).__name__, error=str(error)))
     if reports and reports[0].code == TOO_MANY_ATTRIBUTES_CODE:
         return ChangeRefusal(RC_DATA, reports[0].said)
@@ -306,6 +308,7 @@ def dry_run(
     after = cib.copy()
     user_operation = msgspec.structs.replace(operation, user=user, groups=tuple(groups))
     outcome = apply(after, user_operation, with_patch=False, attributes_max=ATTRIBUTES_MAX)
+    # `CODE` is the code of a diagnostic that reports an ACL denial.
     return after, [report for report in outcome.reports if report.code in (CODE, TOO_MANY_ATTRIBUTES_CODE)]
 
 
@@ -320,6 +323,7 @@ def dry_run(
 
 # Attributes that make the cluster fence or shut down a node. There are dedicated requests for that.
 CONTROL_ATTRIBUTES = frozenset({"terminate", "shutdown"})
+# The name of a dummy attribute, with which `_wildcard_permission_objection` tests the user's permissions.
 _PROBE_NAME = "any-other"
 _ATTRIBUTE_SET_TAGS = frozenset({"transient_attributes", "instance_attributes", "utilization"})
 
@@ -402,8 +406,8 @@ def _node_states(cib: Cib) -> dict[str, Element]:
 
 
 def _preserves_node_state(before: Element, after: Element) -> bool:
-    """Return whether nothing was added to or altered in a `format_node_state`, apart from node attributes. Whole resource
-    histories may be deleted.
+    """Return whether nothing was added to or altered in a `node_state` element, apart from node attributes. Whole
+    resource histories may be deleted.
     """
     if dict(attributes_of(before)) != dict(attributes_of(after)):
         return False
@@ -414,8 +418,8 @@ def _preserves_node_state(before: Element, after: Element) -> bool:
 
 
 def _skeleton(state: Element) -> set[tuple[str, frozenset[tuple[str, str]]]]:
-    """Return the elements of a `format_node_state` other than resource histories and attributes. Attribute sets that have only
-    an id are ignored.
+    """Return the descendants of a `node_state` element, and the element itself, other than resource histories and
+    attributes. Attribute sets that have only an id are ignored.
     """
     return {
         (str(element.tag), frozenset(attributes_of(element)))

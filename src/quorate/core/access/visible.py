@@ -40,6 +40,7 @@ def filter_status(
         nodes=tuple(node for node in status.nodes if node.name in visible_nodes),
         links=tuple(link for link in status.links if link.peer in visible_nodes),
         fences=tuple(_redact_fence(fence, hidden) for fence in status.fences if fence.target in visible_nodes),
+        # The nodes that are not known to use the new cluster key yet.
         keys_behind=tuple(name for name in status.keys_behind if name in visible_nodes),
         banners=tuple(text for text, _ in banners),
         banner_messages=tuple(message for _, message in banners),

@@ -97,7 +97,9 @@ def observed_state(result: entries.ActionResult) -> tuple[str, str] | None:
     if result.status == CANCELLED:
         return None
     state = f"{result.status}:{result.rc}"
-    if result.rc in _DEGRADED_CODES:  # another reason for being degraded is new; another expected end time is not
+    # A different reason for being degraded is a new state. Timestamps are removed, because a different expected end
+    # time is not.
+    if result.rc in _DEGRADED_CODES:
         state += f":{_TIME_PATTERN.sub('', result.reason)}"
     if result.operation == "monitor" and result.interval_ms:
         return f"rsc:{result.resource}:{result.node}:{result.interval_ms}", state
@@ -130,12 +132,13 @@ def fencing_values(result: entries.FenceResult, request: entries.FenceRequest | 
 class AlertRule(msgspec.Struct, frozen=True, kw_only=True):
     """The rule by which a report of the manager becomes an alert."""
 
-    kind: str
-    task: str
+    kind: str  # the kind of the alert (`CRM_alert_kind`)
+    task: str  # what happened, such as "down" (`CRM_alert_task`)
     subject: str = ""  # format string over the report's fields; each state of a subject is reported once
     clears: bool = False  # the report clears the subject, and is sent only if there is something to clear
     again_s: int = 0  # a subject that is never cleared is reported again after this many seconds
-    # it concerns the cluster, so only the DC sends it; otherwise it concerns what this node sees
+    # True if the report concerns the whole cluster, so that only the DC sends the alert. False if it concerns what this
+    # node sees.
     dc_only: bool = False
     node: str = ""  # the report field that names the node
 
@@ -154,6 +157,9 @@ _HOUR_S = 3600
 _LINK_SUBJECT, _ARBITER_SUBJECT = "link:{peer}:{link}", "arbiter:{arbiter}"
 _UNFENCED_SUBJECT, _FAILOVER_SUBJECT = "owed:{target}", "takeover:{target}:{boot_id}"
 _WAITING_SUBJECT = "waiting:{what}"
+# By report code. In codes, kinds and subjects, "owed" means that a node still has to be fenced, "takeover" is a
+# failover, and "room" is free disk space. An "arbiter" is a third party that helps to decide quorum, and a "part" is an
+# optional component of the manager.
 RULES_BY_CODE: dict[str, AlertRule] = {
     "link-down": AlertRule(kind="link", task="down", subject=_LINK_SUBJECT, node="peer"),
     "link-up": AlertRule(kind="link", task="up", subject=_LINK_SUBJECT, clears=True, node="peer"),

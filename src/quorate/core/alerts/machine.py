@@ -1,22 +1,27 @@
 """The alerts of one node: detect the events that are new, and queue each of them once for its recipients.
 
-`Alerts` is a part of the manager, the node's main state machine, and returns effects that the *driver* (the I/O layer)
-executes. A *report* is a log message with a code and fields, and a `Situation` is the node's current view of
-membership, DC and quorum.
+Terms:
+- manager: the node's main state machine. `Alerts` is one of its *parts* (components).
+- driver: the I/O layer, which executes the effects that `Alerts` returns.
+- engine: the node's membership and messaging process. A *view* is a membership that it reports.
+- report: a log message with a code and fields.
+- `Situation`: an event with the current membership, DC and quorum.
+- subject: something whose state can be derived again (members, links, quorum, fencing). Examples are `node:NAME`, and
+  `owed:NAME` for a node that still has to be fenced.
+- lane: the queue of one recipient of one alert, identified by (alert id, recipient id).
+- question: an alert that asks an operator whether a postponed failover should go ahead. Names and codes call a failover
+  a "takeover", and the operator's answer a "word".
 
 The work is divided among the nodes as in Pacemaker. Every node sends alerts for membership changes and for fencing. The
 executing node sends the alert for an operation's result, and the node on which an attribute was set sends the alert for
 it. The DC of each partition sends alerts about the cluster as a whole. Each node sends alerts about what it observes
 itself (links, its own configuration).
 
-A restart of the manager neither loses an event nor repeats an old one. Anything that can be derived again (members,
-links, quorum, fencing) is a *subject*, such as `node:NAME`; `owed:NAME` is a node that still has to be fenced. The last
-reported state of each subject is stored in a journal, and an alert is sent only when the state differs from it. An
-operation's result is stored before it is submitted to the replicated log. The driver writes records in the order of the
-effects, so each is written before anything that follows it. Alerts that were queued in an earlier boot of the machine
-are still sent within their `quorate-max-age`, but say nothing about the current state.
-
-A *lane* is the queue of one recipient of one alert, identified by (alert id, recipient id).
+A restart of the manager neither loses an event nor repeats an old one. The last reported state of each subject is
+stored in a journal, and an alert is sent only when the state differs from it. An operation's result is stored before it
+is submitted to the replicated log. The driver writes records in the order of the effects, so each is written before
+anything that follows it. Alerts that were queued in an earlier boot of the machine are still sent within their
+`quorate-max-age`, but say nothing about the current state.
 
 Bounds: `SUBJECTS_MAX` subjects, and the bounds of the queue. Nothing is stored while no alert is configured.
 """
@@ -62,7 +67,10 @@ SUBJECTS_MAX = 5_000
 RECENT_RESULTS_MAX = 500
 TEXT_CHARACTERS_MAX = 2_000
 RECORDS_MAX = 2_000  # records on disk before they are compacted into one
+# The prefixes of the subjects that only the DC reports. "takeover:" is a postponed failover, and "arbiter:" is a third
+# party that helps to decide quorum.
 _DC_SUBJECTS = ("takeover:", "owed:", "arbiter:", "waiting:")
+# The prefixes of the subjects whose last reported state is discarded when the machine reboots.
 _PER_BOOT_SUBJECTS = ("node:", "link:", "rsc:", "quorum", "takeover:", "owed:", "arbiter:", "waiting:", "fence:")
 
 
@@ -75,7 +83,7 @@ class Alerts(ManagerPart):
 
     EVENTS = (ev.Started, ev.Situation, ev.Applied, ev.AlertExited, group.ViewChanged)
     TIMERS = ("alerts-",)
-    OPTIONAL = "alerts"
+    OPTIONAL = "alerts"  # the name under which this part can be disabled
 
     def __init__(self, node: str, nodes: Sequence[tuple[str, int]]) -> None:
         self._node = node
@@ -387,7 +395,7 @@ class Alerts(ManagerPart):
     def _on_fence_result(self, result: entries.FenceResult, state: ReplicatedState) -> None:
         if result.void or f"fence:{result.id}" in self._last_reported:
             return
-        self._set_reported(f"fence:{result.id}", "told")
+        self._set_reported(f"fence:{result.id}", "told")  # "told" marks the fencing as reported
         fence = state.fences.get(result.id)
         request = fence.request if fence is not None else None
         cause = {"cause": request.cause} if request is not None else {}
@@ -498,6 +506,7 @@ class Alerts(ManagerPart):
                 self._apply_rule(report, RULES_BY_CODE["takeover-ended"])
 
     def _report_quorum(self, situation: ev.Situation) -> None:
+        # quorum is not decided yet, for example while an arbiter's answer is awaited
         if situation.rights.deliberating:
             return
         state = "gained" if situation.rights.quorate else "lost"

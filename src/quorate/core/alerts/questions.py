@@ -3,7 +3,7 @@
 A question goes to the first recipient of each alert that has `quorate-ask`. If there is no answer within that
 recipient's `quorate-escalate-after`, it goes to the next recipient, and after the last one to the first again, until
 the question is closed. This module does not decide what an answer does (it becomes an entry of the replicated log) or
-whether it is authentic (the driver checks that).
+whether it is authentic (the I/O layer checks that).
 
 A "lane" is the queue of one recipient of one alert, identified by (alert id, recipient id).
 """
@@ -51,7 +51,7 @@ class Questions:
     def restore(self, record: model.QuestionAsked) -> None:
         """Restore the state of a question from a record on the disk."""
         key = (record.question.id, record.alert)
-        if record.number < 0:
+        if record.number < 0:  # the record marks the question as closed
             self._open.pop(key, None)
         else:
             self._open[key] = AskedQuestion(record.question, record.alert, record.number, record.wall, 0)

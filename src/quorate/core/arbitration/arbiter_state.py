@@ -1,10 +1,17 @@
 """This node's state for each arbiter: its verdicts, the request in flight, and which members may still count its grant.
 
-An arbiter is a third party that either votes, by granting a lease to one partition, or may veto. Its answer is a
-*verdict*, and the node that has the grant is the *holder*. `core/arbitration/machine` updates this state.
+`core/arbitration/machine` updates this state.
 
-A *view* is an agreed membership. A configuration's version consists of its *lineage* and *epoch*; an arbiter records
-them and rejects requests with older ones.
+Terms:
+- arbiter: a third party that either votes for one partition or may veto. A request to it is a `Question`, and its
+  answer is a *verdict*.
+- grant: a lease on a voting arbiter's votes. The node that has it is the *holder*. A member *counts* a grant when it
+  adds those votes to its partition's.
+- fencing token: the number of a grant, which grows with each new holder. It is unrelated to the *token timeout*, after
+  which a silent node is lost, as in Corosync.
+- view: an agreed membership. Its *epoch* numbers it.
+- lineage: the epoch of the last view that could change the configuration. An arbiter records the lineage and the epoch
+  of a request, and rejects requests with older ones.
 """
 
 from __future__ import annotations
@@ -15,6 +22,7 @@ import msgspec
 
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Nature, Question, Verdict
 
+# a vote is granted, or a vetoing arbiter has no objection
 POSITIVE_VERDICTS = (Verdict.GRANTED, Verdict.CLEAR)
 
 
@@ -23,7 +31,7 @@ class LoggedVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
     verdict: Verdict
     until: int = 0  # When a positive verdict expires, in BOOTTIME ns.
-    token: int = 0
+    token: int = 0  # The fencing token of a grant.
     holder: str = ""
     detail: str = ""
     lineage: int = 0  # The lineage that the arbiter recorded with a grant.
@@ -59,8 +67,8 @@ class ArbiterState(msgspec.Struct):
     counted_until: int = msgspec.field(
         default=0, name="told_until"
     )  # From this time on, by the local clock, none of them counts it.
-    # Until this time a lost member may still count the grant. That member notices the loss at most one token timeout
-    # later.
+    # Until this time, a member that has been lost may still count this node's grant. Such a member notices the loss at
+    # most one token timeout later than this node.
     lost_until: int = 0
     withdrawal_index: int = msgspec.field(
         default=0, name="taken_back_at"
@@ -93,7 +101,9 @@ def carry_over_states(arbiters: Collection[Arbiter], states: Mapping[str, Arbite
     """
     unclaimed = dict(states)
     by_name = {
-        arbiter.name: _claim_state(unclaimed, arbiter, (arbiter.name, arbiter.name + COMING)) for arbiter in arbiters
+        # `COMING` is the name suffix of an arbiter that is being added.
+        arbiter.name: _claim_state(unclaimed, arbiter, (arbiter.name, arbiter.name + COMING))
+        for arbiter in arbiters
     }
     return {
         arbiter.name: by_name[arbiter.name]

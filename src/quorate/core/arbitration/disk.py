@@ -1,8 +1,13 @@
 """A node's state machine for the quorum disk: disk heartbeats, the poison-pill mailbox, monitoring of peers, and the
 lease.
 
-As in SBD, each node has a slot that only it writes, and a mailbox into which other nodes write a poison pill
-(`PoisonPill`).
+As in SBD, each node has a slot that only it writes, and a mailbox into which other nodes write a poison pill. The
+contents of a slot are a `Record`, and an unusable block is a `Fault`. The class of a poison pill is `Letter`. In names,
+"to end" a node means to self-fence.
+
+The disk is also an *arbiter*: a third party that gives its votes to one node at a time, as a lease. A request to it is
+a `Question`, and the outcome is a `Verdict`. The *manager* is the node's main cluster process, and a *view* is an
+agreed membership.
 
 This module decides when the node writes its slot and reads all slots, how it reacts to a poison pill, whether it counts
 as healthy, and what it logs about its peers. The lease is in `disk_lease` and the on-disk format in `disk_format`. The
@@ -13,8 +18,8 @@ and its mailbox. Only one I/O operation is in flight at a time, and the next wai
 request still gets its reply by its deadline. The lease advances only after a heartbeat that read the node's slot back
 exactly as it was written.
 
-The watchdog is fed only while the node is *healthy*. That means that the mailbox was read within `watch_ms`, or that
-the node is in a view (membership) with a majority of the nodes' votes, so that no node may send it a poison pill
+The watchdog is fed only while the node is *healthy*. A node is healthy if it has read its mailbox within `watch_ms`. It
+is also healthy while its view has a majority of the nodes' votes, because then no node may send it a poison pill
 without its knowledge. If neither holds, feeding stops, so even a poison pill that is never read takes effect in time.
 
 If another writer uses this node's slot, whatever its boot id, this node stops writing for good: two machines with the
@@ -48,7 +53,7 @@ _SILENT_BEATS = 6  # A peer counts as silent when its slot is unchanged for this
 class Setup(msgspec.Struct, frozen=True, kw_only=True):
     """The fixed parameters of a `DiskNode`."""
 
-    arbiter: str
+    arbiter: str  # The name under which this disk is configured as an arbiter.
     header: Header
     slot: int
     boot: bytes  # The digest of this node's boot id.
@@ -56,7 +61,7 @@ class Setup(msgspec.Struct, frozen=True, kw_only=True):
     interval_ms: int
     timeout_ms: int  # The deadline for replying to an arbiter request.
     watch_ms: int  # The node is healthy for this long after reading its mailbox.
-    drift_ppm: int
+    drift_ppm: int  # The assumed maximum clock drift, in parts per million.
     watchdog_ms: int = 0  # Published in the slot while the watchdog is armed.
     # The longest time from a poison pill until this node is off (see `disk_timing`). Also published only while the
     # watchdog is armed.
@@ -100,6 +105,7 @@ class ManagerStatus(msgspec.Struct, frozen=True, kw_only=True):
     wall_ms: int = 0  # The wall clock, for display only.
 
     def is_majority(self, now: int) -> bool:
+        """Return whether the report is still valid and says that this node's view has a majority of the votes."""
         return self.majority and now - self.at <= MANAGER_STATUS_NS_MAX
 
 
@@ -194,12 +200,12 @@ class DiskNode:
         self._has_read_own_slot = (
             False  # The slot is read before it is written, so that no Paxos promise in it is lost.
         )
-        self._issued_at = 0
-        self._beat_at = 0
+        self._issued_at = 0  # When the latest I/O operation was issued.
+        self._beat_at = 0  # The time from which the interval to the next heartbeat is counted.
         self._beat_at_once = False  # Start the next heartbeat without waiting for its timer.
-        self._client: int | None = None
+        self._client: int | None = None  # The client whose arbiter request is open.
         self._reply_deadline = 0
-        self._wait_reason: Said = ""
+        self._wait_reason: Said = ""  # Why the open request has no answer yet.
         self._read_at: int | None = None  # When the last successful read of the mailbox was issued.
         self._halt_reason: Said = ""  # Why this node has stopped writing for good; empty if it has not.
         self._io_error: Said = ""
@@ -269,6 +275,7 @@ class DiskNode:
             death_ms=self._setup.death_ms if self._manager_status.armed else 0,
             end_ms=self._setup.end_ms,
             sees=members_mask,
+            # `complete` means that the view has a majority of the votes.
             complete=self._manager_status.is_majority(now),
             manager=reported_at > 0 and now - reported_at <= MANAGER_STATUS_NS_MAX,
         )
@@ -338,8 +345,8 @@ class DiskNode:
         return [self._log("error", "disk-fails", error=error)]
 
     def _load_own_slot(self, own_record: Record | Fault) -> list[Effect]:
-        """Continue from the record that is already in this node's slot, so that nothing it promised on the disk is
-        lost.
+        """Continue from the record that is already in this node's slot, so that the Paxos ballots recorded there are
+        not lost.
         """
         if isinstance(own_record, Fault):
             return self._on_disk_error(say("disk.own-slot", fault=own_record.what))
@@ -365,8 +372,10 @@ class DiskNode:
             return [self._log("critical", "disk-foreign", cause=self._halt_reason)]
         self._good_copy = 1 - self._good_copy
         effects = self._clear_io_error()
+        # The acknowledgement of the poison pill is on disk.
         if self._pill is not None and written.answered == self._pill.number:
             effects += self._self_fence()
+        # `Look` is one scan of the disk; `me` is this node's own record.
         step = self._lease.step(Look(me=written, slots=slots, issued=self._issued_at, done=now))
         self._record = msgspec.structs.replace(
             step.me, end_failed=self._record.end_failed, answered=self._record.answered, ending=self._record.ending
@@ -407,6 +416,7 @@ class DiskNode:
         return [*effects, Alarm(name=REPLY_TIMER, at=self._reply_deadline), *self._start_heartbeat(now)]
 
     def _reply_silent(self, cause: Said) -> list[Effect]:
+        """End the open request, if there is one, with the verdict `SILENT`, which means that the disk has no answer."""
         question, client = self._lease.question, self._client
         self._client = None
         self._lease.forget()
@@ -421,6 +431,7 @@ class DiskNode:
         self._lease.forget()
         if client is None or question is None:
             return []
+        # `LOOK` only asks who holds the lease.
         if answer.verdict is not Verdict.GRANTED or question.operation is Operation.LOOK:
             answer = _with_details(answer, self._describe_absent_peers(now, question.members))
         return [DiskReply(client=client, answer=answer)]

@@ -1,12 +1,21 @@
 """The on-disk format of a quorum disk: the layout, the encoding of each block, and the errors for unusable blocks.
 
 This module defines where each block is, how values are encoded and decoded, and one message for each kind of rejected
-block. The meaning of the values is in `disk`, and the I/O is in `host/disk/access`.
+block. The meaning of the values is in `disk` and `disk_lease`, and the I/O is in `host/disk/access`.
+
+Terms:
+- slot: the block that one node writes, as in SBD. Its contents are a `Record`.
+- poison pill: an order to self-fence, written into a node's mailbox. Names in the code call it a "letter".
+- boot: the digest of a node's boot id.
+- lease: the right to count the disk's votes. It has numbered *terms*, and Disk Paxos chooses one holder for each term.
+- lineage, epoch: two numbers that together give the version of a node's cluster configuration. The lineage is compared
+  first.
+- manager: a node's main cluster process.
 
 The layout, in blocks of 512 or 4096 bytes, is: two copies of the header, two copies of each node's slot, and one
 poison-pill mailbox per slot. A node writes the two copies of its slot alternately, so an interrupted write leaves the
 previous copy intact: a torn write counts as no write. A block's contents are in its first 512 bytes, which disks write
-atomically; the rest is zero. All numbers are little-endian.
+atomically; the rest is zero. All numbers are little-endian. The fields and their sizes in bytes are:
 
     magic 8 | version 2 | kind 1 | slot 1 | block bytes 4 | length 2 | zero 2 | sequence 8 | disk 16 | cluster 16 |
     payload ... | MAC 16 (at 492) | CRC-32 4 (at 508)
@@ -59,7 +68,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def text(self) -> str:
-        """The message `problem` in English."""
+        """The message `what` in English."""
         return in_words(self.what)
 
 
@@ -117,17 +126,18 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     answered: int = 0  # The number of the last poison pill that it obeyed.
     end_ms: int = 0  # How long it may take to self-fence after that.
     decided: int = 0  # The highest term whose holder is known.
-    holder: Value = NO_HOLDER
+    holder: Value = NO_HOLDER  # The holder of the term `decided`.
     released: int = 0  # The highest term that this node has released.
     renewal: int = 0  # Incremented with each claim (renewal of the lease) by this node.
     lease_ms: int = 0  # The duration of that claim.
-    # How much longer the node may still act; 0 from releases that state a self-fencing promise instead.
+    # How long the node may still act after its lease has expired. Only older releases set it. Newer ones write 0, and
+    # instead guarantee to self-fence within a known time.
     margin_ms: int = 0
     term: int = 0  # The term whose holder the ballot decides.
     ballot: int = msgspec.field(default=0, name="tried")  # The highest ballot number that this node has begun.
     accepted: int = 0  # The ballot number under which `value` was accepted; 0 if none.
     value: Value = NO_HOLDER
-    given_up: bool = True  # The ballot `ballot` is abandoned.
+    given_up: bool = True  # This node has abandoned the ballot with the number `ballot`.
 
 
 class Letter(msgspec.Struct, frozen=True, kw_only=True):

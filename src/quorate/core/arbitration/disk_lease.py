@@ -1,19 +1,30 @@
 """The lease on a quorum disk: it has one holder at a time, among nodes that can only read and write blocks.
 
-This module decides who holds each term of the lease, when the next term may begin, and how an arbiter request
-(`Question`) is answered. `disk` decides when blocks are written and read, and `core/arbitration` decides what a grant
-means for quorum.
+This module decides who holds each term of the lease, when the next term may begin, and how an arbiter request is
+answered. `disk` decides when blocks are written and read, and `core/arbitration` decides what a grant means for quorum.
+
+Terms:
+- arbiter: a third party, here the disk, that gives its votes to one node at a time. A request to it is a `Question`,
+  the outcome is a `Verdict`, and a successful request gets the *grant*.
+- slot: the block that one node writes. Its contents are a `Record`, or a `Fault` if the block is unusable.
+- term: a numbered period with one holder. `Record.decided` is the latest term whose holder is known, `Record.released`
+  the latest term that the node has released, and `Record.term` the term for which it has begun a ballot.
+- lineage, epoch: together, the version of the requester's cluster configuration. A request with an older version than
+  the holder's is rejected as `STALE`.
 
 A disk has no compare-and-swap, so each term's holder is chosen by Disk Paxos (Gafni and Lamport, 2003) on one disk. A
 node writes only its own slot and then reads all slots; safety comes from writing before reading. A late write, or a
-node that pauses between two steps, costs time but never produces a second holder. Time matters in one place only: a
-ballot for term k+1 may begin when the holder of term k has made no new claim for the length of its lease (extended by
-the drift of both clocks, plus the margin that an older release asks for).
+node that pauses between two steps, costs time but never produces a second holder.
 
 The holder keeps its term with a *claim*: it writes `renewal + 1`, reads all slots, and gets the grant only if no node
 has begun term k+1. A node that begins term k+1 writes its ballot first and then checks for a newer claim. If the two
-race, at least one sees the other, so either the claim is not granted or the ballot is abandoned. A holder that finds a
-ballot that it cannot wait for (its owner is dead, or may have succeeded) starts its own ballot for term k+1.
+race, at least one sees the other, so either the claim is not granted or the ballot is abandoned. A holder may find a
+ballot that it cannot wait for, because the ballot's owner is dead or may have succeeded. The holder then starts its own
+ballot for term k+1.
+
+Time matters in one place only: a ballot for term k+1 may begin when the holder of term k has made no new claim for the
+length of its lease. That wait is extended by the drift of both clocks, and by the margin that an older release asks
+for.
 
 A delta lease (one block: write, wait longer than the slowest write, read again) was rejected. It is unsafe as soon as
 one write takes longer than assumed, and slow even when none does.
@@ -87,8 +98,8 @@ class Lease:
         self._stage = Stage.IDLE
         self._question: Question | None = None
         self._own_ballot = False  # The current ballot is for the term after one that this node holds itself.
-        self._pause_until = 0
-        self._tries = 0
+        self._pause_until = 0  # The end of the back-off after this node was outbid, in BOOTTIME ns.
+        self._tries = 0  # How often the open request has had to wait for another node's ballot.
         self._last_claim: tuple[int, int] = (-1, -1)  # The holder's last observed (term, renewal).
         self._last_claim_seen_at = 0  # When the first read that showed it completed.
 
@@ -152,6 +163,7 @@ class Lease:
                 return self._on_claim_written(own_record, scan, question)
         self._stage = Stage.IDLE
         if scan.done < self._pause_until:
+            # The message says that another node has begun a ballot.
             return LeaseStep(me=own_record, waits=say("disk.another-stands"), look_at=self._pause_until)
         if self._is_holder(own_record):
             return self._claim(own_record, question)

@@ -1,11 +1,16 @@
 """The timing of the quorum disk, the watchdog and poison-pill fencing: whether the timeouts are consistent, and when a
 fenced node counts as off.
 
+As in SBD, each node writes heartbeats into its own *slot* on the disk (a `Record`), and reads poison pills from its
+*mailbox*. Names and message codes call a poison pill a "letter". The disk is also an *arbiter*, which gives its votes
+to one node at a time as a lease. The *manager* is a node's main cluster process. The manager and the disk process each
+update a *liveness timestamp*, and the watchdog is fed only while these are fresh.
+
 The calculations are pure functions, used by `quorate disk check` and `quorate doctor`. They determine:
 
 * how long after a poison pill a node is certainly off (`death_ms`);
 * how long a fence agent waits if the pill is not acknowledged (`pill_wait_ms`);
-* how long it takes to reset a node whose manager (main cluster process) hangs (`hang_reset_ms`);
+* how long it takes to reset a node whose manager hangs (`hang_reset_ms`);
 * which combinations of timeouts are invalid or unwise, each with a message and a remedy.
 
 A node that can read its mailbox self-fences at once. A node that cannot stays healthy for `watch_ms` after its last
@@ -45,7 +50,7 @@ class DiskTimeouts(msgspec.Struct, frozen=True, kw_only=True):
 
     token_ms: int
     watchdog_ms: int = 0  # 0 if there is no watchdog.
-    manager_stall_ms: int = 10_000
+    manager_stall_ms: int = 10_000  # How long the manager may hang before the watchdog is no longer fed.
     interval_ms: int = INTERVAL_MS
     watch_ms: int = WATCH_MS
     lease_ms: int = 8_000  # The disk arbiter's lease.
@@ -161,13 +166,14 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
     return tuple(results)
 
 
-# Eviction is fencing by poison pill. The sender concludes that the target is off in three cases. (1) The target
-# acknowledges the pill, and its slot then stays unchanged for longer than self-fencing may take. (2) A boot other than
-# the targeted one writes the slot, so the targeted boot is over. The cluster names the targeted boot; if it does not,
-# the boot in the slot is targeted, and the conclusion is valid only if that boot has written since. (3) The target is
-# silent for as long as it says its watchdog needs (`death_ms`, extended by the clock drift), and the pill is in its
-# mailbox all that time. Silence proves nothing about a node whose watchdog is not armed. Anything else is inconclusive,
-# and the fencing eventually fails.
+# Eviction is fencing by poison pill. A pill is aimed at one boot of the target node. The cluster normally names that
+# boot. If it does not, the pill is aimed at the boot that last wrote the target's slot. The sender concludes that the
+# target is off in three cases. (1) The target acknowledges the pill, and its slot then stays unchanged for longer than
+# self-fencing may take. (2) Another boot writes the slot, so the targeted boot is over. If the cluster did not name the
+# boot, this is valid only if the targeted boot has written the slot since the eviction began. (3) The target is silent
+# for as long as it says its watchdog needs (`death_ms`, extended by the clock drift), and the pill is in its mailbox
+# all that time. Silence proves nothing about a node whose watchdog is not armed. Anything else is inconclusive, and the
+# fencing eventually fails.
 
 NO_WATCHDOG_WAIT_MS = 10_000  # How long to wait for an acknowledgement when silence proves nothing.
 
@@ -255,9 +261,11 @@ class Eviction:
                 self._death_ms = record.death_ms
                 self._in_mailbox_since = self._in_mailbox_since and read_done
         self._last_record = record
+        # `ending` means that the target is self-fencing, and `answered` is the number of the pill that it obeys.
         if not self._is_acknowledged and record.ending and record.answered == self._pill_number(mailbox):
             self._is_acknowledged, self._began_at = True, read_done
         quiet_ms = (read_began - self._changed_at) // MILLISECOND
+        # `end_ms` is how long the target may take to self-fence.
         if self._is_self_fencing and quiet_ms >= self._required_quiet_ms + self._last_record.end_ms:
             return EvictionResult(off=True, message=say("disk.answered", node=self._name))
         return self._check_silence(quiet_ms, read_began)

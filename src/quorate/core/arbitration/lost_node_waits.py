@@ -61,11 +61,14 @@ def manager_grace_until(gone_at: int, grace_ms: int) -> int:
     The node counts as online until then, and as lost afterwards. Every member tracks this wait, so a new DC does not
     restart it.
     """
-    return gone_at + grace_ms * MILLISECOND
+    return gone_at + grace_ms * MILLISECOND  # `gone_at` is when the manager disappeared.
 
 
-ENGINE_GRACE_MS = 5_000  # By then the node's manager, which has no membership, begins to stop its resources.
-# How long a sign of life is valid: a kernel may reject only one packet per second, and the new engine then has to join.
+# The longest wait for an engine to restart. After this time, the affected node's manager, which has no membership,
+# begins to stop its resources.
+ENGINE_GRACE_MS = 5_000
+# How long a sign of life from a lost node's machine is valid. Such a sign is a packet that its kernel rejects. A kernel
+# may reject only one packet per second, and the new engine then still has to join.
 SIGN_OF_LIFE_NS = 3 * SECOND
 STABLE_UPTIME_NS = 60 * SECOND  # A node that has been back for this long gets the full wait again.
 # After more losses than this, with no stable period between them, a node gets no wait, even in an engine change.
@@ -114,8 +117,10 @@ def engine_change_until(announced_at: int, token_ms: int, stops_ms: int) -> int:
 
 
 def failover_delay_until(lost_at: int, decision: str, postponing: Iterable[Arbiter]) -> int:
-    """Return when the delay ends that arbiters of the kinds `delay` and `manual` impose. `decision` is the operator's:
-    "now", "no" or "".
+    """Return when the failover delay ends.
+
+    `postponing` has the arbiters (configured third parties) of the kinds `delay` and `manual`, which impose the delay.
+    `decision` is the operator's answer to whether to fail over: "now", "no", or "" if there is none.
     """
     if decision == "now":
         return 0
@@ -191,9 +196,13 @@ def late_order_boot_until(begun_at: int, ended_at: int) -> int:
 def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> int:
     """Return when a lost node's promise to self-fence expires.
 
-    The wait counts from the last instant at which the promise could have been renewed: by a member of this partition,
-    or by an arbiter before it gave its grant to this partition. Without fencing, the DC then assumes that the node is
-    off. With fencing, this wait delays no device: it is the last fencing method, after all devices.
+    A node that has promised to self-fence postpones that for as long as it gets renewals, either from other nodes or
+    from an arbiter (a third party that grants its votes to one partition). The wait therefore counts from the last
+    instant at which a renewal was possible. `renewed_until` is that instant for the members of this partition.
+    `granted_at` is when an arbiter gave its grant to this partition.
+
+    Without fencing, the DC assumes at the end of the wait that the node is off. With fencing, this wait delays no
+    device: it is the last fencing method, after all devices.
     """
     return max(renewed_until, granted_at) + wait_ms * MILLISECOND
 
@@ -202,8 +211,8 @@ def postponed_nodes(failover_delayed: Iterable[str], engine_awaited: Iterable[st
     """Return the nodes for `Situation.postponed`, sorted: those in a failover delay, an engine restart or an engine
     change.
 
-    Every member knows them, so a node that was about to run a fence agent for the DC also gives up, unless it has
-    already begun.
+    Every member knows this list, not only the DC. So a member that is about to fence one of these nodes on the DC's
+    behalf gives up too, unless it has already started the fence agent.
     """
     return tuple(sorted({*failover_delayed, *engine_awaited}))
 

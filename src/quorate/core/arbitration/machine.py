@@ -1,40 +1,52 @@
 """The arbitration state machine of one node: when arbiters are asked, what their answers count for and how long, and
 which failovers are delayed.
 
-An *arbiter* is a third party. A voting arbiter gives its votes to one partition at a time as a lease, the *grant*. A
-vetoing arbiter may object to a partition. A postponing arbiter delays the failover of a lost node. A *view* is an
-agreed membership, and its *epoch* numbers it. A *lineage* is the epoch of a view that may change the configuration; an
-arbiter records it and rejects older ones.
+Terms:
+- arbiter: a third party. A voting arbiter gives its votes to one partition at a time. A vetoing arbiter may object to a
+  partition. A postponing arbiter delays the failover of a lost node.
+- verdict: an arbiter's answer to a request (`Question`). `CLEAR` means no objection, `HELD` that another node has the
+  grant, `FREE` that none has, `STALE` that the request is too old, and `SILENT` that no answer came. A `LOOK` request
+  only queries.
+- grant: a lease on a voting arbiter's votes. The node that has it is the *holder*. A member *counts* a grant when it
+  adds those votes to its partition's.
+- fencing token: the number of a grant, which grows with each new holder. It is unrelated to the *token timeout*, after
+  which a silent node is lost, as in Corosync.
+- view: an agreed membership. Its *epoch* numbers it.
+- lineage: the epoch of the last view that could change the configuration. An arbiter records it and rejects older ones.
+- electorate: the voters and the number of votes that quorum needs. During a settings change, `electorate.former` is the
+  old one, which must give quorum too.
+- manager: the node's main cluster process, which runs this machine.
 
 This module decides:
 
 * Who asks. The DC asks a voting arbiter for its partition, and becomes the holder. Every member asks a vetoing arbiter
-  for itself; a partition is cut off, or unfit, when none of its members has a `CLEAR` verdict. Answers go into the
-  replicated log (`ArbiterGrant`), so that all members count the same. A new view starts with none.
-* Who holds a permanent grant (`hold`). While all nodes are present, the member that runs the services holds it, so that
-  after a split its partition only has to renew it. Once a node is absent, the current holder keeps it; if no member
-  holds it, the DC asks. A service that moves then costs no partition its votes.
+for itself; a partition is cut off, or unfit, when none of its members has a `CLEAR` verdict. Answers go into the
+replicated log (`ArbiterGrant`), so that all members count the same. A new view starts without any answers.
+* Who holds a permanent grant (the arbiter option `hold`). While all nodes are present, the member that runs the
+services holds it, so that after a split its partition only has to renew it. Once a node is absent, the current holder
+keeps it; if no member holds it, the DC asks. A service that moves then costs no partition its votes.
 * When. A grant is requested as soon as the members' own votes are not enough, or would not be after the loss of one
-  more member (with `hold`, always). It is requested only if it could make them enough, so a partition that cannot reach
-  a majority takes no grant from another. It is renewed every `interval_ms`, and released when it is no longer needed or
-  its holder leaves. A vetoing arbiter is asked every `interval_ms`.
+more member (with `hold`, always). It is requested only if it could make them enough, so a partition that cannot reach a
+majority takes no grant from another. It is renewed every `interval_ms`, and released when it is no longer needed or its
+holder leaves. A vetoing arbiter is asked every `interval_ms`.
 * For how long. A grant is valid from the moment of *asking*, by this node's clock, for the lease minus the declared
-  drift. The other members count from the moment they apply the entry, minus one token timeout, within which a member
-  that receives nothing has lost the view. With a long token timeout, a longer lease is therefore requested. A `CLEAR`
-  verdict is valid equally long. On expiry the votes are gone, without any message.
+drift. The other members count from the moment they apply the entry, minus one token timeout. That covers the entry's
+delay, because a member that receives nothing for a token timeout has lost the view. With a long token timeout, a longer
+lease is therefore requested. A `CLEAR` verdict is valid equally long. On expiry the votes are gone, without any
+message.
 * Which lineage an arbiter is sent. A grant is acquired only with a lineage that the arbiter or a majority has
-  confirmed. A newer one is sent with a renewal. So only the holder raises the arbiter's record, and a change that the
-  arbiter never saw outranks nothing there.
+confirmed. A newer one is sent with a renewal. So only the holder raises the lineage that the arbiter has recorded, and
+a configuration change that the arbiter never saw does not win there.
 * The grace period: how long a partition may keep its resources without the votes after losing a member (`grace_ms`,
-  twice the longest arbiter timeout). It is given once for each loss of quorum.
+twice the longest arbiter timeout). It is given once for each loss of quorum.
 * Postponing: when each node was lost, and when operators are alerted to a delayed failover. The length of the delay is
-  in `lost_node_waits`.
+in `lost_node_waits`.
 
 `core/quorum` derives the partition's permissions to run resources and to fence, and `host/arbiters` talks to the
 arbiters.
 
 An unanswered request may still be executed later. So after an unanswered release, nothing is acquired under the same
-epoch: an arbiter rejects requests with an older one.
+epoch. Under a newer epoch that is safe, because the arbiter then rejects the late release.
 """
 
 from __future__ import annotations
@@ -57,7 +69,8 @@ from .lost_node_waits import NEVER
 
 TIMER = "arbitration-next"
 IDLE_POLL_INTERVALS = 5  # An arbiter whose verdict is not needed now is polled once in this many intervals.
-# Favors the partition that runs the services; covers how far apart two healthy nodes notice a split.
+# A partition that does not run most of the services waits this long before it asks for a grant, so that the other
+# partition wins. The delay covers how far apart two healthy nodes notice a split.
 PASSIVE_DELAY_NS = 500 * MILLISECOND
 RETRY_NS = 200 * MILLISECOND  # The delay before a retry, for example of an entry that the log lost.
 MARGIN_NS = SECOND  # An arbiter counts as silent when its driver has not answered this long after its timeout.
@@ -79,12 +92,12 @@ class LostNode(msgspec.Struct, frozen=True, kw_only=True):
 class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     """The inputs to arbitration, as the manager knows them when it computes its situation."""
 
-    synced: bool
+    synced: bool  # The members of this view have synchronized their state.
     is_dc: bool
     votes: int  # The votes of the members that count.
     max_member_votes: int = msgspec.field(name="largest")  # The most votes that any one member has.
-    # Every voting node is present with its manager. A node in its manager grace does not count: it may be lost next,
-    # with no grace period.
+    # Every voting node is present with its manager. A node whose manager is restarting does not count as present: it
+    # may be lost next, with no grace period.
     complete: bool
     members: tuple[str, ...]
     lost: tuple[LostNode, ...]
@@ -148,10 +161,11 @@ class Arbitration:
         # Since when this view has had a grant, in BOOTTIME ns. Another partition may have had it before.
         self.granted_at = 0
         self.continuity = Continuity()
-        # The longest renewal interval of a grant that a self-fencing promise depends on; 0 if none does.
+        # The longest allowed interval between renewals of a grant, if this node needs the renewals in order not to
+        # self-fence; otherwise 0.
         self.renewal_interval_ns = 0
-        self._trusted_lineage: int | None = None  # See `set_lineages`.
-        self._durable_lineage = 0
+        self._trusted_lineage: int | None = None  # The newest lineage with which a grant may be acquired.
+        self._durable_lineage = 0  # The newest lineage that may be sent with a renewal.
         self._is_quorate = False
         self._token_ns = token_ms * MILLISECOND
         self._epoch_and_lineage = epoch_and_lineage
@@ -163,14 +177,16 @@ class Arbitration:
         self._reassigned_names: set[str] = set()
         self._states = {a.name: ArbiterState(arbiter=a) for a in arbiters if a.nature is not Nature.POSTPONE}
         self._postponing = tuple(a for a in arbiters if a.nature is Nature.POSTPONE)
+        # The (node, boot id) of the delayed failovers to which operators have been alerted.
         self._alerted: set[tuple[str, str]] = set()
-        self._key = 0
+        self._key = 0  # The number of the latest request.
         self._has_left = False
         self._is_new_view = False
         self._is_grace_available = (
             False  # The partition had quorum, so the next loss of a member starts a grace period.
         )
         self._grace_until = 0
+        # When the next verdict, grace period or failover delay expires, in BOOTTIME ns.
         self._next_change = 0
         self._last_result: tuple[object, ...] = ()
         self._timer_at = 0
@@ -307,18 +323,20 @@ class Arbitration:
         return old_grants, new_grants
 
     def may_have_had_rival_quorum(self, now: int) -> bool:
-        """Return whether another partition may have had quorum through an arbiter's grant since this one last had
+        """Return whether another partition may have had quorum through an arbiter's grant since this partition last had
         quorum.
         """
         return self._shortest_lease_ns > 0 and not self.continuity.is_unbroken(self._shortest_lease_ns, now)
 
     def continuity_ms(self, now: int) -> int:
-        """Return for how long a grant to this partition would still directly follow its own quorum (see `continuity`)."""
+        """Return for how long a new grant to this partition would still prove that no other partition has had quorum
+        since this one last had it (see `continuity`).
+        """
         return self.continuity.remaining_ns(self._shortest_lease_ns, now) // MILLISECOND
 
     def adopt_continuity(self, continuity_ms: int) -> None:
-        """Adopt the continuity of the member whose state this view uses. That member may have seen the view begin one
-        token timeout earlier.
+        """Adopt the `continuity_ms` of the member whose state this view uses. That member may have seen the view begin
+        one token timeout earlier.
         """
         self.continuity.adopt(continuity_ms * MILLISECOND - self._token_ns, self._shortest_lease_ns)
 
@@ -351,8 +369,8 @@ class Arbitration:
             self._recount(now)
 
     def on_view_changed(self, now: int) -> list[fx.Effect]:
-        """Discard all verdicts of the previous view. Start the grace period if `note_quorum` reported that it had
-        quorum.
+        """Discard all verdicts of the previous view. Start the grace period if `note_quorum` reported that the
+        partition had quorum.
         """
         if self._is_grace_available:
             self._is_grace_available = False
@@ -480,6 +498,7 @@ class Arbitration:
         if verdict is Verdict.GRANTED:
             self._note_continuity(now)
             self._renew_for_new_lineage(now)
+        # These absent nodes may have held the grant in the meantime, so they count as lost again.
         if entry.unsettles:
             self._report("warning", "settled-no-more", arbiter=entry.arbiter, nodes=" ".join(entry.unsettles))
         if previous_verdict is None or previous_verdict.verdict is not verdict:
@@ -699,8 +718,10 @@ class Arbitration:
         self._effects.append(fx.AskArbiter(question=question))
 
     def _lineage_for(self, state: ArbiterState, operation: Operation, now: int) -> int:
-        """Return the lineage to send in a request. Arbiters record a new lineage in configuration order, so two
-        partitions never raise one arbiter each.
+        """Return the lineage to send in a request.
+
+        A new lineage is sent to the arbiters in configuration order, and to each only after the earlier ones have
+        recorded it. So two partitions can never each raise the lineage at a different arbiter.
         """
         lineage = self._epoch_and_lineage()[1]
         if self._trusted_lineage is None or operation not in (Operation.ACQUIRE, Operation.RENEW):
@@ -799,8 +820,9 @@ class Arbitration:
             self._log_answer(state, pending, answer, now)
 
     def _is_own_record(self, question: Question, answer: ArbiterAnswer) -> bool:
-        """Return whether the arbiter rejects the request because of a lineage that a member sent in a renewal whose
-        answer was lost.
+        """Return whether the lineage that made the arbiter reject this request is this partition's own.
+
+        That happens if a member sent the lineage in a renewal, and the arbiter's answer was lost.
         """
         return question.lineage < answer.lineage <= self._epoch_and_lineage()[1] and answer.holder in self.facts.members
 
@@ -862,7 +884,8 @@ class Arbitration:
             if answer.verdict is Verdict.GRANTED
             else (),
         )
-        # Members with version 7 or older of the log rules count an arbiter whose votes change under two names.
+        # A member whose release implements version 7 or older of the replicated log's rules treats an arbiter whose
+        # votes change as two arbiters. So the entry is logged under both names.
         if alias := self._aliases.get(entry.arbiter):
             self._effects.append(fx.Log(entry=msgspec.structs.replace(entry, arbiter=alias)))
         self._effects.append(fx.Log(entry=entry))
@@ -870,9 +893,9 @@ class Arbitration:
     def _possible_interim_holders(self, state: ArbiterState, token: int, now: int) -> tuple[str, ...]:
         """Return the absent nodes that may have held this grant since they were known to be stopped.
 
-        The same fencing token, or the next one, shows that no other node held it. A node that left with services
-        running is suspected only if the token has jumped. After a restart of the whole cluster no earlier token is
-        known, and the node would otherwise be fenced for that.
+        If the fencing token is this node's previous one, or the next one, no other node has held the grant. A node that
+        left with services running is suspected only if the token has jumped further. Otherwise it would be fenced after
+        each restart of the whole cluster, when no earlier token is known.
         """
         is_only_voter = sum(other.is_voter for other in self._states.values()) == 1
         if not self.may_have_had_rival_quorum(now) or (

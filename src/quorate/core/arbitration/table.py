@@ -1,8 +1,9 @@
 """Generates the decision table that shows what a partition does after it has lost a node.
 
-This module makes no decisions itself. `decisions` enumerates every combination of members and verdicts of the arbiters
-(third parties that vote or may veto), and asks `core/quorum` which permissions follow. `quorate arbiters --table`
-prints the table (`cli/arbiters`), and tests check every row.
+This module makes no decisions itself. An *arbiter* is a third party that votes or may veto, and its answer is a
+*verdict*. `decisions` enumerates every combination of members and verdicts, and asks `core/quorum` which permissions
+(`Rights`) follow. The *electorate* is the set of voters with their votes. `quorate arbiters --table` prints the table
+(`cli/arbiters`), and tests check every row.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def outcome(self) -> Sentence:
         """A message that says what this partition does."""
-        if self.rights_while_lost.deliberating:
+        if self.rights_while_lost.deliberating:  # The partition still waits for an arbiter's decision.
             return say("decisions.deliberates")
         if self.rights_while_lost.fence:
             return say("decisions.takes-over" if self.rights_after_fencing.take_over else "decisions.fences")

@@ -1,13 +1,20 @@
 """How long the DC waits before it acts against absent nodes, and when they count as stopped without fencing.
 
-The controller uses this module to start four of the waits in `arbitration/lost_node_waits`: for nodes never seen, after
-quorum is regained, for a manager (a node's main cluster process) that has exited, and for a node that left with running
-services. It also decides which lost nodes are "spared", which means that their fencing is held back for now. A
-`Situation` event describes the current membership and the partition's permissions.
+Terms:
+- manager: a node's main cluster process.
+- `Situation`: an event with the current membership and the partition's permissions (`rights`).
+- promise: a node's guarantee to self-fence within a known time.
+- lapse: an absent node *lapses* when it comes to count as stopped without fencing. A manager lapses when its grace
+  period expires; its node then counts as lost.
+- spared: a lost node is spared while its fencing is held back.
+- unproven: a lost node is unproven if fencing is disabled and no wait can prove that it has stopped.
 
-Without fencing, an absent node "lapses" (counts as stopped) when its promise has expired. A promise is a node's
-guarantee to self-fence within a known time. In a cluster without promises, only `stonith-enabled=false` justifies a
-lapse, and each such lapse is reported.
+The controller uses this module to start four of the waits in `arbitration/lost_node_waits`: for nodes never seen, after
+quorum is regained, for a manager that has exited, and for a node that left with running services. This module also
+decides which lost nodes are spared.
+
+Without fencing, an absent node lapses when its promise has expired. In a cluster without promises, only
+`stonith-enabled=false` justifies a lapse, and each such lapse is reported.
 """
 
 from __future__ import annotations
@@ -29,7 +36,7 @@ from .transition import is_fencing
 
 LAPSE_TIMER = "controller-lapse"
 DEADTIME_TIMER = "controller-patience"
-RETURN_TIMER = "controller-return"
+RETURN_TIMER = "controller-return"  # the end of the wait for other nodes after quorum is regained
 
 
 class Absence:
@@ -50,6 +57,7 @@ class Absence:
     def on_situation(self, situation: ev.Situation, now: int) -> None:
         if self.started_at is None:
             self.started_at = now
+        # `deliberating` means that the permissions are not decided yet
         if situation.synced and not situation.rights.deliberating:
             if situation.rights.fence and not self._could_fence:
                 self._fence_permitted_at = now
@@ -147,7 +155,7 @@ class Absence:
             node_boot = (name, record.boot_id)
             if node_boot in self._lapsing:
                 continue
-            lapsed_at = dict(situation.lapsed_at).get(name)
+            lapsed_at = dict(situation.lapsed_at).get(name)  # when the node's promise expires
             if lapsed_at is not None and now < lapsed_at:
                 self.awaits_lapse = True
                 self._effects.set_timer(LAPSE_TIMER, lapsed_at)
@@ -188,6 +196,7 @@ class ManagerGrace:
     def on_situation(self, situation: ev.Situation, now: int) -> None:
         if not situation.synced:
             return
+        # `graced` has the nodes that are up without a manager
         for name in sorted(set(self._grace_started_at) - set(situation.graced)):
             del self._grace_started_at[name]
             self._effects.cancel_timer(GRACE_TIMER + name)
@@ -217,11 +226,11 @@ class ManagerGrace:
         self._lapsed.clear()
 
 
-# A node that left the cluster while services ran on it gets `dc-deadtime` to come back before it is fenced because of
-# them. This happens when the services are managed again while the node is still offline: either the operator is giving
-# the node up, or its new software is just starting and the command came a little early. Nothing is urgent, because the
-# services keep running. Meanwhile the node is left alone and everything else continues. An operator who wants it fenced
-# at once can request that.
+# The wait for a node that left the cluster with services still running on it (`Presence.HOLDING`). If those services
+# become managed again while the node is offline, the scheduler wants to fence it. Either the operator is giving the
+# node up, or its new software is just starting and the operator's command came a little early. So the node gets
+# `dc-deadtime` to come back before it is fenced. Nothing is urgent, because the services keep running. Meanwhile the
+# node is left alone and everything else continues. An operator who wants it fenced at once can request that.
 
 
 class RejoinWait:

@@ -6,15 +6,16 @@ pauses that grow up to a limit. Attempts are counted by node, resource and opera
 Actions that stop something are never delayed.
 
 A resource that runs on only one node is also counted across all nodes, because it would otherwise move from node to
-node at full speed. Its first attempt on each node is still not delayed. Each scheduler run assigns the numbers of clone
-instances again, so an instance can move for no reason of its own.
+node at full speed. Its first attempt on each node is still not delayed. A numbered clone instance gets fewer attempts
+across all nodes. Each scheduler run assigns the instance numbers again, so such an instance can move for no reason of
+its own.
 
 A configuration change may have fixed anything, so each action is then tried once immediately, and the count continues.
-This does not apply to a resource whose own agent may have written the change while it ran. A cleanup resets the counts
-of the resources and nodes that it names.
+This does not apply to a resource whose agent was running at the time, because that agent may have made the change
+itself. A cleanup resets the counts of the resources and nodes that it names.
 
-Every node counts the entries of the replicated log, so that a new DC continues the pauses and any node can show what is
-delayed.
+Every node counts the attempts from the entries of the replicated log, so that a new DC continues the pauses and any
+node can show what is delayed.
 """
 
 from __future__ import annotations

@@ -1,11 +1,17 @@
 """Execution of a transition: which of its actions may start now, and how each is requested. The controller uses this on
 the DC.
 
-An action can be held up by fencing that may not start yet, by an executor that is offline, by a backoff pause, or by
-another operation in flight on the same resource. An action that is already in flight is "adopted": the transition waits
-for its result instead of requesting it again. The transition itself determines the order of the actions.
+Terms:
+- executor: the cluster node whose manager (main cluster process) runs an action. For a remote node, that is its
+  connection host.
+- `Situation`: an event with the current membership and the partition's permissions. `rights.take_over` is the
+  permission to start resources that an absent node may have been running.
+- lapse: a node lapses when it comes to count as stopped without having been fenced.
+- adopted: an action that is already in flight is adopted. The transition waits for its result instead of requesting it
+  again.
 
-A node "lapses" when it counts as stopped without having been fenced.
+An action can be held up by fencing that may not start yet, by an executor that is offline, by a backoff pause, or by
+another operation in flight on the same resource. The transition itself determines the order of the actions.
 """
 
 from __future__ import annotations
@@ -42,6 +48,7 @@ FIRST_ACTION = 1_000_000  # action number in the transition key; the numbers in 
 
 
 def overdue_notifications(
+    # by clone instance: the post-notification that is still to be sent about its last operation
     due_notices: Mapping[Instance, Notice],
     pending: Mapping[str, ActionRequest],
     notified_by_graph: Collection[str],
@@ -265,6 +272,7 @@ class Firing:
         nothing runs on the guest.
         """
         node, record = action.node or "", state.nodes.get(action.node or "")
+        # `settled_by` returns how a node is known to be stopped, or None if it is not
         if action.operation != "stonith" or record is None or settled_by(record.presence) is not None:
             return False
         transition.begin(InFlightAction(action=action, key=lapse_key(node), blocking=False))
@@ -278,6 +286,8 @@ class Firing:
             and not request.interval_ms
             and 0 <= self.cleared_at < state.cib.version.epoch
         ):
+            # The configuration has changed since the last cleanup, so the probe must use the parameters with which the
+            # resource was started.
             request = msgspec.structs.replace(request, meta={**request.meta, entries.AS_STARTED: "true"})
         # The first run of a recurring operation can be deferred by interval-origin, perhaps by a day.
         is_deferred = request.interval_ms > 0 and request.start_delay_ms > 0

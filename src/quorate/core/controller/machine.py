@@ -1,10 +1,18 @@
 """The controller of one node. It is idle unless this node is the DC; then it drives the cluster towards its desired
 state.
 
-The controller is a part of the manager, the node's main cluster process. It decides when to run the scheduler, what
-happens to a transition when the cluster changes, and when there is nothing left to do. The scheduler runs immediately
-if something relevant has changed and nothing is in progress, and otherwise as soon as the current run or transition
-allows.
+Terms:
+- manager: the node's main cluster process. The controller is one of its *parts* (components).
+- log: the replicated log, through which all nodes apply the same entries. `_effects.log` submits an entry to it.
+- `Situation`: an event with the current membership (*view*) and the partition's permissions (`rights`).
+- graced: a node that is up, but whose manager has exited and still has time to come back.
+- lapse: an absent node lapses when it comes to count as stopped without fencing.
+- spared: a lost node whose fencing is held back for now.
+- arbiter: a third party that helps to decide quorum. Its *grant* is a lease on its votes.
+
+The controller decides when to run the scheduler, what happens to a transition when the cluster changes, and when there
+is nothing left to do. The scheduler runs immediately if something relevant has changed and nothing is in progress, and
+otherwise as soon as the current run or transition allows.
 
 `absence` decides how long the DC waits for absent nodes and managers, `requests` how long it waits for a result, and
 `firing` which actions may start. `core/scheduler` decides what should run where, `core/fencing` how a node is fenced,
@@ -17,7 +25,7 @@ briefly for operations in flight, and not at all if the membership has changed.
 
 The state names are Pacemaker's, because crmadmin and the shells wait for them.
 
-Source: Pacemaker Development, "Controller"; the project's rules of the log 4, 5, 7, 8, 9.
+Source: Pacemaker Development, "Controller"; docs/rules.md, "Rules of the log", rules 4, 5, 7, 8 and 9.
 """
 
 from __future__ import annotations
@@ -99,7 +107,7 @@ class Controller(ManagerPart):
         self._absence = Absence(token_ms, self._effects)
         self._backoff = Backoff(self._report_repeating_action)
         self._firing = Firing(fencer, self._absence, self._backoff, self._effects)
-        self._incarnation = 0
+        self._incarnation = 0  # the random number that identifies this run of the manager
         self._is_dc = False
         self._schedule_reason = ""  # why a scheduler run is needed; "" if none is
         self._not_before = 0  # earliest time of the next run, in ns
@@ -109,7 +117,7 @@ class Controller(ManagerPart):
         self._run_key = 0
         self._is_scheduler_running = False  # whether the scheduler is running
         self._is_run_outdated = False  # the membership changed since the scheduler started, so its result is useless
-        self._discards = 0
+        self._discards = 0  # consecutive scheduler results that were discarded as stale
         self._last_warnings: tuple[str, ...] = ()  # the warnings of the last scheduler run
         self._transition_count = 0
         self._now = 0
@@ -203,8 +211,8 @@ class Controller(ManagerPart):
     def _affects_scheduling(before: ev.Situation, after: ev.Situation) -> bool:
         """Return whether the change can affect what should run.
 
-        A new minor view alone cannot. Neither can the permission to take over resources, which fencing grants in the
-        middle of the very transition that waits for it.
+        A new view with the same members cannot. Neither can gaining the permission to take over resources. Fencing
+        grants that permission in the middle of a transition, and that transition is waiting for it.
         """
 
         def facts(situation: ev.Situation) -> tuple[object, ...]:
@@ -308,12 +316,13 @@ class Controller(ManagerPart):
             case entries.PeerLapsed():
                 self._absence.on_lapse_entry_done(entry)
                 self._request_schedule(f"{entry.node} is taken for off ({entry.cause})", AT_ONCE)
+            # These absent nodes may have held the arbiter's grant in the meantime, so they count as lost again.
             case entries.ArbiterGrant() if entry.unsettles:
                 self._request_schedule(
                     f"{' '.join(entry.unsettles)} may have had the grant of {entry.arbiter}", AT_ONCE
                 )
             case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
-                pass
+                pass  # bookkeeping for self-fencing and arbiters, which does not affect the schedule
             case entries.IdleAsked() | entries.Noted() | entries.ArbiterGrant() | entries.TakeoverWord():
                 pass  # their consequences arrive with the next Situation event
             case _:
@@ -362,6 +371,7 @@ class Controller(ManagerPart):
         if is_expected or entry.status == status.CANCELLED:
             self.transition.confirm(flight.action)
             self._check_remote_connection(entry)
+            # This stop or probe has settled whether the resource runs on that node.
             if f"{requests.META_PREFIX}{RESOLVES_NEVER_SEEN}" in flight.action.attributes:
                 self._request_schedule(f"{entry.node} is no longer in doubt about {entry.resource}", AFTER_WAIT)
             if flight.outdated:
@@ -426,6 +436,7 @@ class Controller(ManagerPart):
             if entry.confirmed:
                 self._request_schedule(f"{entry.target} is fenced", AFTER_WAIT)
             return
+        # `settled_by` is not None if the node is known to be stopped
         if entry.confirmed and (entry.action == "on" or settled_by(state.presence(entry.target)) is not None):
             if entry.action == "on":
                 self._mark_unfenced(flight.action)
@@ -435,6 +446,7 @@ class Controller(ManagerPart):
                 self._schedule_reason = self._schedule_reason or f"{entry.target} is fenced"
             self.transition.confirm(flight.action)
             return
+        # there is no known outcome; `void` means that the request became obsolete
         if entry.void or entry.unknown:
             reason = f"fencing of {entry.target} has no known outcome: {entry.reason}"
         else:
@@ -635,8 +647,9 @@ class Controller(ManagerPart):
     def _may_act(self, situation: ev.Situation, state: ReplicatedState) -> bool:
         """Return whether the controller may start actions.
 
-        It may not while the decision of an arbiter (a tie-breaker) is awaited. It may not during a manager's grace
-        period either, unless another node is lost and must be dealt with.
+        It may not while the partition's permissions are undecided (`deliberating`), for example because an arbiter's
+        answer is awaited. It may not during a manager's grace period either, unless another node is lost and must be
+        dealt with.
         """
         if situation.rights.deliberating:
             return False

@@ -103,9 +103,9 @@ def cancel_request(action: Action, key: str) -> entries.ActionCancel:
 
 
 def history_request(action: Action, key: str) -> entries.HistoryCleared:
-    """Return the entry for `is_deletion`, which forgets a resource that is no longer configured here, or for
-    `clear_failcount`, which forgets only its fail counts.
+    """Return the log entry for a `delete` or a `clear_failcount` action.
 
+    A `delete` forgets a resource that is no longer configured here. A `clear_failcount` forgets only its fail counts.
     The name must match exactly. Instances with the same name and a number are different resources; they appear when a
     primitive is cloned while it runs.
     """
@@ -175,7 +175,7 @@ def lost_result(request: entries.ActionRequest, wall: int) -> entries.ActionResu
 def fence_cause(action: Action, state: ReplicatedState) -> Said:
     """Return the reason why the graph fences this node, as a message for the fencing history."""
     node = action.node or ""
-    if state.presence(node) is Presence.HOLDING:
+    if state.presence(node) is Presence.HOLDING:  # the node left the cluster with resources still running
         held_resources = ", ".join(possibly_active(state.cib, node))
         return say("reasons.came-back", node=node, why=held_resources)
     stated_reason = action.attributes.get("CRM_meta_reason") or action.attributes.get("reason")
@@ -192,7 +192,7 @@ def fence_cause(action: Action, state: ReplicatedState) -> Said:
 _REASON_BY_PRESENCE = {
     "lost": "reasons.gone",
     "unseen": "reasons.unseen",
-    "graced": "reasons.manager-gone",
+    "graced": "reasons.manager-gone",  # the node is up, but its manager is gone
     "joining": "reasons.not-joined",
     "online": "reasons.demanded",
 }

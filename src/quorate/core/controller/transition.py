@@ -106,8 +106,9 @@ class Transition:
 
     @property
     def has_probes(self) -> bool:
-        """Whether a probe is in flight. A repeated probe, whose agent has only failed since its node booted, does not
-        count.
+        """Whether a probe is in flight.
+
+        A probe that is repeated because its agent has returned nothing but errors since the node booted does not count.
         """
         return any(flight.blocking and _is_probe(flight.action) for flight in self.flights.values())
 

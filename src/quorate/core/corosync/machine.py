@@ -1,27 +1,38 @@
 """The Corosync engine as a pure state machine. It turns CPG and quorum callbacks into the events of
 `model/engine/group`.
 
-The engine serves the node's manager process with views (agreed member lists) and ordered messages. Corosync provides an
-agreed order of messages and membership changes within a ring. This module adds the following:
+Terms:
+- manager: the node's main cluster process. Its *incarnation* is a number that identifies one run of it.
+- engine: the process that serves the manager with views and ordered messages. Each node has one, and all are in one
+  Corosync process group (CPG).
+- ring: one membership of Corosync itself.
+- view: a member list on which the engines have agreed. It is *frozen*, and delivers no messages, while they agree on
+  the next.
+- submission: a message that the manager wants delivered to all members. Its `token` identifies it to the manager, and
+  is unrelated to Corosync's token timeout (`token_ms`).
+- transitional: a member of a new view that comes from the same previous view as this node, and has delivered the same
+  messages.
+
+Corosync provides an agreed order of messages and membership changes within a ring. This module adds the following:
 
 * Corosync's membership changes in steps, each node may see different steps, and the quorum service reports a ring on a
-  separate stream. So the engines agree after every change. Each freezes its view, waits for the quorum callback of the
-  same ring, and multicasts its state (`EngineState`). The new view begins, at the same point of the order for all,
-  when every member has sent its state after the same change, with the same ring and members.
+separate stream. So the engines agree after every change. Each freezes its view, waits for the quorum callback of the
+same ring, and multicasts its state (`EngineState`). The new view begins, at the same point of the order for all, when
+every member has sent its state after the same change, with the same ring and members.
 * Every engine is in the group as long as it runs, and its state says whether it has a manager. So all engines know all
-  views of a ring, and a view id (ring sequence, ring representative, number within the ring) is never reused.
+views of a ring, and a view id (ring sequence, ring representative, number within the ring) is never reused.
 * A node that was paused may have missed messages, although Corosync lets it rejoin. So a node is `transitional` only
-  with proof: the same previous view, and the same count and digest of delivered messages. All other nodes are
-  synchronized again.
+with proof: the same previous view, and the same count and digest of delivered messages. All other nodes are
+synchronized again.
 * Corosync may deliver in a new ring what was queued in the previous one. So each message names its view and is valid
-  only there.
+only there.
 * An accepted multicast is only queued, so a submission is complete only when it is delivered back to its sender. If the
-  ring stays the same, a message that was not delivered before the freeze reached nobody and is sent again. In a new
-  ring its fate is unknown, and it is reported as lost.
+ring stays the same, a message that was not delivered before the freeze reached nobody and is sent again. In a new ring
+its fate is unknown, and it is reported as lost.
 * Corosync keeps a stalled engine in the group. An engine that does not answer is excluded by an ordered message until
-  it is heard again.
+it is heard again.
 * A Corosync that has just started is alone for a moment, even if its peers are up. A ring without quorum is not
-  reported that early, because a node whose Corosync was killed would otherwise stop its services.
+reported that early, because a node whose Corosync was killed would otherwise stop its services.
 
 The start of a view depends only on the group's stream, which is the same for all nodes in a ring.
 """
@@ -65,6 +76,7 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NO_VIEW, NodeId, ViewId
 
 SEND_BUFFER_BYTES = 32 * 1024 * 1024
+# the successive pauses before a multicast that Corosync did not accept is retried
 _BACK_OFF_NS = tuple(int(ms * MILLISECOND) for ms in (0.2, 0.5, 1, 2, 5, 10))
 # an agreement that has not completed by then is restarted with an `AgreementRequest`
 _AGREEMENT_RETRY_NS = 500 * MILLISECOND
@@ -88,17 +100,18 @@ class CorosyncGroup:
         """
         self._node = node
         self._first_number = first_number
-        self.epoch = 0  # the epoch of the settings
+        self.epoch = 0  # the version number of the cluster settings in force
         self._set_timeouts(token_ms)
         self._now = 0
         self._effects: list[Effect] = []
-        self._hold_until = 0  # after a pause, this node announces no shrunken ring before this time
+        # after this process was paused, it waits until this time before it announces a ring that has lost nodes
+        self._hold_until = 0
         self._startup_until = 0  # until then, the peers of a newly found Corosync may still join
         self._is_corosync_reachable = False
         self._quorum_ring: Ring | None = None
         self._quorate = False
         self._incarnation = 0  # the incarnation of the manager that asked to join; 0 if there is none
-        self._stalled = False
+        self._stalled = False  # the manager was removed from the group because it stopped responding
         self._agreement_requests = 0
         self._refusals = 0  # consecutive multicasts that Corosync did not accept
         self.counters = dict.fromkeys(
@@ -108,7 +121,7 @@ class CorosyncGroup:
         self._forget_manager()
 
     def _set_timeouts(self, token_ms: int) -> None:
-        self._hold_ns = 3 * token_ms * MILLISECOND
+        self._hold_ns = 3 * token_ms * MILLISECOND  # how long `_hold_until` lies after a pause
         self._silence_limit_ns = max(2 * token_ms, 1000) * MILLISECOND
 
     def _forget_group(self) -> None:
@@ -168,7 +181,7 @@ class CorosyncGroup:
         match event:
             case Received(node=node, data=data):
                 self._on_received(node, data)
-            case Drained():
+            case Drained():  # no more events of the group's stream are waiting
                 self._announce(now)
             case Sent(accepted=accepted):
                 self._on_sent(accepted, now)
@@ -287,7 +300,8 @@ class CorosyncGroup:
     def _on_ring(self, ring: Ring, nodes: tuple[int, ...]) -> None:
         if ring == self._ring:
             return
-        # the first ring arrives after our join, and the others saw only the join
+        # After this node joins, Corosync reports its first ring. The other nodes saw only the join, so the ring must
+        # not count as a change here either.
         is_first = self._ring is None and self._change_id != 0
         self._ring = ring
         self._ring_nodes = tuple(sorted(nodes))
@@ -444,6 +458,8 @@ class CorosyncGroup:
 
     def _next_id(self, ring: Ring, member_states: list[messages.EngineState]) -> ViewId:
         """Return the next view id. Numbering within a ring continues from the highest that any member knows."""
+        # A `ViewId` is (`counter`, `coordinator`, `minor`): the ring's sequence, its representative, and the number
+        # within the ring.
         known_numbers = [
             member_state.latest.minor
             for member_state in member_states

@@ -115,7 +115,7 @@ CODES = (
     *operation_timeouts.CODES,
     "address-twice",
     "needs-dlm",
-    *bonds.CODES,
+    *bonds.CODES,  # `bonds` is the module `dependencies`
     bonds.DATA_STAYS,
     "lock-guards-nothing",
     "lock-lease-short",

@@ -1,7 +1,9 @@
 """The states of the nodes and services of a running cluster, and the causes that the CIB status shows.
 
-`verdict` builds its summary of the cluster from these. A `Point` is one statement of that summary, and `Said` and
-`Sentence` are localized messages.
+`summary.verdict` builds its summary of the cluster from these. A `Point` is one statement of that summary, and its
+`step` is what the operator should do next. `Said` and `Sentence` are localized messages, and `say` builds one from its
+code. `reply` is the status reply of the manager (a node's main cluster process), and `ws` is the scheduler's working
+set.
 """
 
 from __future__ import annotations
@@ -31,13 +33,14 @@ from .next_loss import Unfenceable, constrained_working_set, find_unfenceable
 from .resource_state import State, failed_resource_ids, is_disabled, lacks_promoted, parts_of, state_of
 
 NodeState = Literal["online", "joining", "absent", "fencing", "off"]
+# By the node's `Presence`, as the manager reports it. Any other presence gives "absent".
 _STATE_BY_PRESENCE: dict[str, NodeState] = {
     "online": "online",
-    "graced": "online",
+    "graced": "online",  # the node is up, and its manager has time to come back
     "joining": "joining",
     "down": "off",
     "left": "off",
-    "lapsed": "off",
+    "lapsed": "off",  # presumed off without fencing
 }
 
 
@@ -75,6 +78,7 @@ class ClusterStates:
         self.nodes |= {node.name: state_of_remote_node(node, fence_targets) for node in remote_nodes}
         failures = failed_resource_ids(self.ws)
         configured_services = [rsc for rsc in self.ws.resources if _is_service(rsc) and not rsc.removed]
+        # services that are not started because they lack a ticket
         self.without_ticket = tuple(rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(rsc))
         self.disabled = tuple(rsc.id for rsc in configured_services if is_disabled(rsc))
         states = {rsc.id: state_of(rsc, failures) for rsc in configured_services}
@@ -95,10 +99,12 @@ class ClusterStates:
 
     @cached_property
     def unfenceable(self) -> tuple[Unfenceable, ...]:
+        """The nodes that run services and cannot be fenced."""
         return tuple(find_unfenceable(self.cib, self.ws, self.reply))
 
     @property
     def lost_since(self) -> int | None:
+        """When the first of the currently lost nodes was lost, in wall-clock seconds; None if unknown."""
         lost_nodes = self.nodes_in("absent", "fencing")
         return min(
             (node.lost_at for node in self.reply.nodes if node.lost_at and node.name in lost_nodes), default=None
@@ -335,9 +341,10 @@ def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:
 
 
 def possibly_active_points(cluster: ClusterStates) -> Iterator[Point]:
-    """Yield a point for services that may also be running on a node where their agent has only failed since the boot.
+    """Yield a point for services that run on one node and may also be running on a second.
 
-    The cluster has started nothing there, but the machine itself may have.
+    On the second node, the agent has returned nothing but errors since the boot, so no probe has shown the service's
+    state. The cluster has started nothing there, but the machine itself may have.
     """
     suspects = [
         suspect

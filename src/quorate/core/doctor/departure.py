@@ -43,7 +43,8 @@ class DepartureImpact(msgspec.Struct, frozen=True, kw_only=True):
     # quorum is kept only with these arbiters' votes, which the remaining nodes will request
     arbiters: tuple[str, ...] = ()
     services: tuple[str, ...] = ()  # services that run now and would run nowhere
-    # nodes whose programs would lose the keys that they have won in the store (quorate's coordination store)
+    # Nodes whose programs would lose the keys that they hold in quorate's two-node key-value store, such as a database
+    # primary's leader key.
     primaries: tuple[str, ...] = ()
 
     @property
@@ -120,6 +121,7 @@ def services_lost_by_standby(cib: Cib, standby_nodes: Collection[str], now: int)
     return _lost_services(cib.root, future_cib, now)
 
 
+# the arbiter did not answer, has recorded a newer configuration, or has granted its votes to another node
 _REFUSAL_VERDICTS = (Verdict.SILENT.value, Verdict.STALE.value, Verdict.HELD.value)
 
 
@@ -252,8 +254,8 @@ def _abbreviate_names(names: tuple[str, ...]) -> tuple[Said, ...]:
 
 
 # During a reload, a node is without its engine (its membership process) for a moment. That is allowed if nothing else
-# is in progress and the other nodes can do without it. The DC, not this code, reports whether a transition is running,
-# and the nodes settle through the log which of them goes first.
+# is in progress and the other nodes can do without it. Two things are not checked here: the DC reports whether a
+# transition is running, and the nodes agree through the replicated log on which of them reloads first.
 
 
 def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settings | None, now: int) -> Said:
@@ -279,7 +281,8 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
     return ""
 
 
-# The following check runs the scheduler, so only commands may use it, never the manager.
+# The following check runs the scheduler, so only command-line tools may use it, never the manager (the node's main
+# cluster process).
 
 
 def objection_to_leaving(

@@ -75,6 +75,7 @@ def device_dependencies(cib: Cib) -> tuple[DeviceDependency, ...]:
     """Return each constraint or group that makes a service depend on a fence device, with the first such service and
     device.
     """
+    # `kind_of` returns (class, provider, type)
     devices = {primitive.get("id", "") for primitive in all_primitives(cib) if kind_of(cib, primitive)[0] == "stonith"}
     if not devices:
         return ()

@@ -57,7 +57,8 @@ class Peer(msgspec.Struct, frozen=True, kw_only=True):
     offsets: tuple[int, ...] = ()
     is_virtual: bool = False
     watchdog_identity: str = ""
-    # the longest time without a promise renewal while that node was serving, since its watchdog feeder started
+    # The longest time for which that node, while running services, got no confirmation from a majority of the votes.
+    # Such a confirmation (a renewal) postpones its self-fencing. Measured since its watchdog-feeding process started.
     renewal_gap_ms: int = 0
 
 
@@ -106,8 +107,10 @@ def timing_of(settings: Settings) -> Timing:
 def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> tuple[protocol.NodePromise, ...]:
     """Return the promises that the nodes would make with this configuration, as the status would show them."""
     timing = timing_of(settings)
+    # the feeder is the process that feeds the watchdog and enforces a promise
     if not has_feeder(timing.watchdog_ms, timing.arbiters):
         return ()
+    # with `failover-time=compatible`, the nodes state no promises, and those of earlier releases are assumed
     is_assumed = options.failover_time_ms == COMPATIBLE
     choose = assumed_promise if is_assumed else desired_promise
     promises = ((node.name, choose(cib, options, timing, node.name)) for node in settings.nodes)
@@ -130,7 +133,7 @@ class SplitBrainProtection(msgspec.Struct, frozen=True, kw_only=True):
 
     fencing: bool  # stonith-enabled is true
     devices: tuple[Device, ...]
-    # after this time, a lost node's watchdog is assumed to have fired; 0 if it is not relied on
+    # the time after which a lost node's watchdog is assumed to have fired; 0 if the cluster does not rely on it
     watchdog_wait_ms: int
     policy: str  # no-quorum-policy
     has_voting_arbiter: bool  # a voting arbiter decides between the partitions

@@ -162,6 +162,7 @@ def _check_disabled(facts: Facts, protection: SplitBrainProtection) -> Iterator[
     accept_hint: Said = ""
     if facts.options.two_nodes_without_defence == REFUSED:
         description = say("doctor.fencing-disabled-refused")
+        # the cluster option by which an operator accepts two nodes without split-brain protection
         accept_hint = say("doctor.or-accept", option=OPTION, value=ACCEPTED)
     cib = facts.cib
     if cib is not None and any(can_stop_node(protection.devices, cib, node.name) for node in facts.settings.nodes):
@@ -239,7 +240,8 @@ def _nodes_without_device(
 def _check_bmcs(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield the findings about devices that control only one machine, and about nodes that have only such devices.
 
-    Such a device would be used for every node that it is configured for, and that node would then wrongly count as off.
+    If such a device is configured for several nodes, fencing any of them powers off that one machine. The intended
+    target would then wrongly count as off.
     """
     names = [node.name for node in facts.settings.nodes]
     for device in protection.devices:
@@ -395,8 +397,10 @@ def _check_fence_history(facts: Facts, unfenceable: Collection[str], *, both_may
 def _merge_cluster_history(
     facts: Facts, attempts_by_node: Mapping[str, FencingAttempts]
 ) -> Mapping[str, FencingAttempts]:
-    """Add the cluster's fencing history to `attempts_by_node`. The node that fenced another may be offline, and with it
-    the file that recorded this.
+    """Add the cluster's fencing history to `attempts_by_node`.
+
+    `attempts_by_node` comes from a file on each node that has executed a fencing. It lacks the attempts of nodes that
+    are offline.
     """
     for fence in facts.running.status.fences if facts.running is not None else ():
         recorded_attempts = attempts_by_node.get(fence.target, FencingAttempts())
@@ -492,10 +496,10 @@ def _is_measured(facts: Facts, devices: Sequence[Device]) -> bool:
 
 
 def _lead_ms(facts: Facts, devices: Sequence[Device], names: Sequence[str]) -> int:
-    """Return the time by which one of two nodes is certain to fence first.
+    """Return the time by which one of two nodes is certain to fence before the other.
 
-    It comes from the automatic fencing delay, or from the devices' own delays. In the latter case only
-    priority-fencing-delay counts besides, and only if a resource has a priority.
+    If no device has a delay of its own, this is the automatic fencing delay. Otherwise it follows from the devices'
+    delays, or from priority-fencing-delay if some resource has a priority.
     """
     cib, options = facts.cib, facts.options
     assert cib is not None

@@ -1,9 +1,15 @@
 """The findings of `quorate doctor` about running nodes.
 
 This module reports missing nodes and network paths with their causes, nodes that differ from each other or are
-unhealthy, and problems of each machine. The `points` parameters hold the verdict, which is the summary of the cluster's
-current state as a list of statements (`findings.Point`). A *wait* is something that the manager (a node's main cluster
-process) is waiting for, as its status reports it.
+unhealthy, and problems of each machine.
+
+Terms:
+- points: the statements (`findings.Point`) of the verdict, which is the summary of the cluster's current state.
+- wait: something that the manager (a node's main cluster process) is waiting for, as its status reports it. If
+  `stops_all` is true, no resource is started meanwhile.
+- `Said`: a localized message or a plain string. Fields named `said` hold one, and `say` builds one from its code.
+- network problem: a problem that this node has logged. Codes that begin with "wire-" are symptoms, and those with
+  "cause-" are their diagnosed causes.
 """
 
 from __future__ import annotations
@@ -29,7 +35,7 @@ from .findings import Finding, Point, Severity, as_sentence, split_remedy
 
 # the tolerated clock difference between nodes, in addition to the error of the measurement
 CLOCK_MS_MAX = 2_000
-FATAL = "cannot-run"
+FATAL = "cannot-run"  # the finding code of a problem that keeps a node from running
 _UNSAFE_CODES = frozenset({"watchdog-missing", "watchdog-unfit"})  # the other nodes rely on the watchdog
 _ADVICE_CODES = frozenset({"no-service-groups", "unconfined"})
 _DUPLICATE_ADDRESS_CODES = ("cause-own-address-twice", "cause-peer-address-twice")
@@ -44,21 +50,23 @@ _FILE_ERRORS = ("No such file or directory", "Permission denied", "Is a director
 _SEND_ERROR = "wire-send-error"
 _ONE_WAY = "wire-one-way"  # reported repeatedly while it lasts; the link is up on this node
 _ONE_WAY_CAUSES = ("cause-one-way-blocked", "cause-one-way-loss")
-_NOT_OPEN = "wire-not-open"
-_LARGE_LOST = "wire-large-lost"
+_NOT_OPEN = "wire-not-open"  # this link could not be opened
+_LARGE_LOST = "wire-large-lost"  # large packets are lost on a link
 _LINK_FAULT_CODES = {
     "manager.small-mtu": _LARGE_LOST,
     "manager.large-lost": _LARGE_LOST,
     "manager.link-not-open": _NOT_OPEN,
 }  # message code -> finding code
 _NEEDS_OPERATOR = ("fencing", "takeover")  # these waits last until an operator steps in
-_LEFT_PRESENCES = ("left", "holding")  # `Presence` values of a node whose machine is presumably still on
+# `Presence` values of a node that left cleanly, without or with running services. Its machine is presumably still on.
+_LEFT_PRESENCES = ("left", "holding")
 _NO_ANSWER_CODES = ("cause-peer-missing", "cause-no-answer")  # no answer, which is expected from a node that is off
 
 
 def machine_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
-    """Yield the problems that `quorate check` finds on this node and on the others. `points` supplies the risk of a
-    silent arbiter (tie-breaker).
+    """Yield the problems that `quorate check` finds on this node and on the others.
+
+    If an arbiter (tie-breaker) does not answer, the risk that `points` states for it is added to the finding.
     """
     risks = {
         f"arbiter {name}": point.message.fields["risk"]
@@ -199,6 +207,9 @@ def _split_message(wait: protocol.WaitReason) -> tuple[Said, Said]:
 
 
 def _lost_changes(facts: Facts) -> Iterator[Finding]:
+    """Yield a finding for each fork that no operator has reviewed. A fork is a saved configuration with changes that
+    the cluster did not adopt.
+    """
     forks_by_node = (
         {}
         if facts.cib is None
@@ -217,6 +228,7 @@ def _lost_changes(facts: Facts) -> Iterator[Finding]:
 
 
 def _left_running(status: protocol.StatusReply) -> Iterator[Finding]:
+    """Yield a finding for each status warning about something that was left running on a node."""
     for message in left_running.select_messages(status.banner_messages):
         node = str(message.fields["node"])
         remedy = say("services.check-left-running", node=node)
@@ -258,7 +270,7 @@ def _absent_nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_c
 
 
 def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:
-    """Return the faults of links that any node has published."""
+    """Yield the faults of links that any node has published."""
     for message in status.banner_messages:
         if message.code in _LINK_FAULT_CODES:
             description, remedy = problem_and_remedy(message)

@@ -114,7 +114,7 @@ def find_pinned(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
             return PinnedService(service=rsc.id, node=node.name, reason=pin_reason, others=names, needed_by=needed_by)  # type: ignore[arg-type]  # its words
     anti_colocated = [
         colocation.primary
-        for colocation in rsc.this_with
+        for colocation in rsc.this_with  # `this_with` has the colocations in which `rsc` is the dependent
         if colocation.score <= -INFINITY and _running_nodes(colocation.primary) & {*other_nodes}
     ]
     if anti_colocated and {*other_nodes} <= {host for rival in anti_colocated for host in _running_nodes(rival)}:
@@ -142,7 +142,7 @@ def _running_dependents(rsc: Resource) -> tuple[str, ...]:
     """Return the running services that must run on the same node as this resource."""
     dependents = (
         colocation.dependent
-        for colocation in rsc.with_this
+        for colocation in rsc.with_this  # `with_this` has the colocations in which `rsc` is the primary
         if colocation.score >= INFINITY and colocation.node_attribute == "#uname"
     )
     return tuple(
@@ -232,6 +232,7 @@ def find_unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[U
     working_devices = {
         device.id for device in devices if nodes_running_device(cib, device.id) or is_starting(cib, device.id)
     }
+    # the nodes that guarantee to self-fence within `off_ms`, enforced by a watchdog
     self_fencing = {entry.node for entry in reply.promises if entry.promise.off_ms and entry.promise.has_watchdog}
     boot_ids = {facts.name: facts.boot_id for facts in reply.nodes}
     last_fencings = {fence.target: fence for fence in reply.fences if fence.action != "on"}  # in the order of the log

@@ -1,8 +1,9 @@
 """The doctor's findings about the services of a running cluster: what is down, what the next node failure would take
 down, and what drills have found.
 
-The first two are converted from the points of `verdict`, the summary of the cluster's current state. A drill is a trial
-failover (`quorate drill`).
+The first two are converted from the points of `verdict`, the summary of the cluster's current state. A *point* is one
+statement of that summary. Its code names a message in `quorate.model.words.english.cluster`, and its `step` is what the
+operator should do next. A drill is a trial failover (`quorate drill`).
 """
 
 from __future__ import annotations
@@ -20,38 +21,38 @@ from .facts import Facts
 from .findings import Finding, Point, Rank, Severity, format_point
 from .summary import verdict
 
-# Finding codes, by the code of the verdict's point. The other points have their own findings: nodes, links, arbiters,
-# fencing, moves, and the manager's waits.
+# Finding codes, by the code of the verdict's point. Codes that begin with "next-" say what the next node failure would
+# take down. The other points have their own findings: nodes, links, arbiters, fencing, moves, and the manager's waits.
 _FINDING_CODES: Mapping[str, str] = {
     "down": "service-down",
-    "down-part": "service-down",
-    "down-lost": "service-down",
-    "down-here": "service-down",
+    "down-part": "service-down",  # a member of a group is down
+    "down-lost": "service-down",  # down while a node is lost
+    "down-here": "service-down",  # not running in this partition, which has no quorum
     "unpromoted": "service-down",
-    "stuck": "service-blocked",
+    "stuck": "service-blocked",  # blocked, so the cluster takes no further action
     "found-twice": "service-twice",
     "perhaps-twice": "service-twice",
     "partly": "instance-failed",
     "next-failed": "no-other-node",
     "next-banned": "no-other-node",
-    "next-unready": "no-other-node",
+    "next-unready": "no-other-node",  # no other instance may be promoted
     "next-unhealthy": "no-other-node",
-    "next-apart": "no-other-node",
+    "next-apart": "no-other-node",  # every other node runs a service that it must not run with
     "next-configured": "no-other-node",
-    "next-resting": "no-other-node",
+    "next-resting": "no-other-node",  # the other nodes are in standby or maintenance
     "next-quorum": "quorum-thin",
     "next-crowded": "memory-short",
     "unmanaged": "not-managed",
-    "unwatched": "not-managed",
+    "unwatched": "not-managed",  # the cluster is in maintenance mode
     "stopped-all": "not-managed",
-    "in-part": "not-managed",
-    "none-wanted": "not-managed",
+    "in-part": "not-managed",  # the operator has stopped a member of a group
+    "none-wanted": "not-managed",  # the operator has stopped all services
     "no-ticket": "ticket-elsewhere",
     "failed-before": "failure-left",
-    "at-work": "not-settled",
+    "at-work": "not-settled",  # services are being started, stopped or probed
     "not-joined": "not-joined",
 }
-_REMEDIES: Mapping[str, str] = {
+_REMEDIES: Mapping[str, str] = {  # The message code of the remedy, by finding code.
     "service-down": "doctor.mend-service",
     "service-blocked": "doctor.mend-blocked",
     "instance-failed": "doctor.mend-service",
@@ -63,6 +64,7 @@ _REMEDIES: Mapping[str, str] = {
     "failure-left": "doctor.clean-up-later",
     "not-settled": "doctor.look-again",
 }
+# The message code of the remedy, by the point's code. It takes precedence over `_REMEDIES`.
 _REMEDIES_BY_POINT: Mapping[str, str] = {
     "next-banned": "doctor.take-out",
     "next-unready": "doctor.see-replicas",
@@ -108,6 +110,7 @@ def multiple_active_findings(facts: Facts, points: Sequence[Point]) -> Iterator[
     still_duplicated = {point.message.fields["name"] for point in points if point.code == "found-twice"}
     if facts.running is None or facts.cib is None:
         return
+    # the cluster's records of resources that it found active on several nodes
     for duplicate in copies_of(facts.cib.root):
         if (
             duplicate.resource not in still_duplicated and facts.cib.find_id(duplicate.resource) is not None
@@ -161,6 +164,7 @@ def _has_failed(point: Point) -> bool:
 def _reason(point: Point) -> str:
     """Return the code of a point's reason; with several services, that of the first."""
     reason = point.reason
+    # this message wraps the reason of one service among several
     if isinstance(reason, Sentence) and reason.code == "cluster.of-one":
         reason = reason.fields["why"]  # type: ignore[assignment]  # a sentence, too
     return reason.code if isinstance(reason, Sentence) else ""
@@ -169,8 +173,8 @@ def _reason(point: Point) -> str:
 def _commands(code: str, point: Point) -> tuple[str, ...]:
     """Return the commands to show with a finding.
 
-    The explain command comes first, and a cleanup is offered only after a failure. A command that the remedy names is
-    shown there.
+    The explain command comes first, and a cleanup is offered only after a failure. A command that appears in the
+    remedy's text is not repeated.
     """
     if point.code == "perhaps-twice":
         return (f"crm resource cleanup {point.services[0]}",)

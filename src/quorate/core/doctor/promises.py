@@ -1,9 +1,14 @@
 """The doctor's findings about failover without a fence device: what the nodes promise, what that costs, and what
 prevents a promise.
 
-A "promise" is a node's guarantee to self-fence within a known time (`off_ms`), after which the other nodes may start
-its services. In a running cluster, the promises are those that the nodes have stated. Otherwise they are derived from
-the options (`core/promises/choice`).
+Terms:
+- promise: a node's guarantee to self-fence within `off_ms` of its last renewal. After that time, the other nodes may
+  start its services. An `off_ms` of 0 means no promise, and `reason` says what determined the time.
+- renewal: an answer from a majority of the votes, which restarts that time.
+- arbiter: a tie-breaker outside the cluster. Its *grant* is a lease on its votes.
+
+In a running cluster, the promises are those that the nodes have stated. Otherwise they are derived from the options
+(`core/promises/choice`).
 
 Source: docs/decisions/0500-self-fencing-promises.md.
 """
@@ -84,8 +89,10 @@ def _longest_ms(promises: Sequence[NodePromise]) -> int:
 
 
 def _failover_s(facts: Facts, off_ms: int) -> int:
-    """Return the failover time for a promise, in whole seconds. It includes the lease of an arbiter's grant that the
-    active node holds permanently.
+    """Return the failover time for a promise, in whole seconds.
+
+    With the arbiter option `hold`, the active node holds the grant permanently. The failover must then also wait for
+    that lease to expire.
     """
     settings, timing = facts.settings, timing_of(facts.settings)
     leases = [
@@ -97,6 +104,7 @@ def _failover_s(facts: Facts, off_ms: int) -> int:
 
 
 def _unused_watchdog_wait(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+    """Yield a finding if `stonith-watchdog-timeout` or `have-watchdog` is set but cannot take effect."""
     options, location = facts.options, "configuration (CIB): stonith-watchdog-timeout"
     if options.watchdog_wait_ms and protection.both_may_continue:
         yield Finding(
@@ -118,6 +126,7 @@ def _unused_watchdog_wait(facts: Facts, protection: SplitBrainProtection) -> Ite
 
 
 def _check_too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+    """Yield a finding if the configured failover time or watchdog timeout is too short for a node to promise."""
     if all(entry.promise.reason != "too-short" for entry in promises):
         return
     timing = timing_of(facts.settings)
@@ -165,6 +174,7 @@ def _check_watchdogs(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[
 
 
 def _check_older_releases(facts: Facts) -> Iterator[Finding]:
+    """Yield advice if the failover time cannot be used because some nodes are not known to run a release with promises."""
     for message in facts.running.status.banner_messages if facts.running is not None else ():
         if message.code in ("promise.older-release", "promise.not-met"):
             nodes = message.fields["nodes"]
@@ -178,6 +188,7 @@ def _check_older_releases(facts: Facts) -> Iterator[Finding]:
 
 
 def _check_late_renewals(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+    """Yield a finding for each node that has gone without a renewal for half of its promised time or more."""
     if facts.running is None:
         return
     gaps_ms = {name: peer.renewal_gap_ms for name, peer in facts.running.peers.items()}
@@ -229,6 +240,8 @@ def _slow_failover(
     if not slow_promises or is_explicit or (has_device and not nodes_with_only_bmcs(facts, protection)):
         return
     timing = timing_of(facts.settings)
+    # The shortest default failover: `fresh_ms` is how long a renewal stays valid, and `WATCHDOG_MS` the watchdog
+    # timeout.
     quick_s = whole_seconds(failover_ms(timing.fresh_ms + WATCHDOG_MS, timing.token_ms, timing.drift_ppm))
     off_ms = off_ms_within(quick_s * 1000 - timing.token_ms - GRANT_MS, timing.drift_ppm)
     if off_ms < _longest_ms(slow_promises):

@@ -88,7 +88,7 @@ def _check_policy(facts: Facts, protection: SplitBrainProtection) -> Iterator[Fi
 
 
 def _check_arbiters(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
-    """Yield a finding if the only arbiters can veto or postpone. Such arbiters cannot decide between two partitions."""
+    """Yield a finding if all arbiters can only veto or postpone. Such arbiters cannot decide between two partitions."""
     non_voting_arbiters = [arbiter for arbiter in facts.settings.arbiters if arbiter.nature is not Nature.VOTE]
     if (
         protection.has_voting_arbiter

@@ -1,7 +1,10 @@
 """The doctor's findings about dual-controller storage: configuration mistakes that break a takeover or lose data in it.
 
-A storage set is a RAID set with its volumes, and its "home" is its preferred controller node. A "claim" is the resource
-that takes over the disks of a dead controller. A volume's `front` is the resource that exports it.
+Terms:
+- storage set: a RAID set with its volumes. Its *home* is its preferred controller node.
+- claim: the resource that takes over the disks of a dead controller.
+- front: the resource that exports a volume. During a takeover it holds back the clients' requests, for at most
+  `hold_limit`.
 
 The tools check the system files on every node, and report problems with the codes in `FILE_CODES`. These matter only if
 there is a storage set.
@@ -240,6 +243,7 @@ def _check_port(cib: Cib, port: Port) -> Iterator[Finding]:
 # the server holds for its clients, so the set cannot move.
 
 NFS_CLIENTS = "storage-nfs-clients"
+# agent types: an NFS export, a mount, and NfsClients
 _EXPORT, _MOUNT, _CLIENTS = NFS_EXPORT, MOUNT, NFS_KEEPER
 
 

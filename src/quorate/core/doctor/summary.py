@@ -5,7 +5,16 @@ The console, `crm_mon`, the doctor, the API and the metrics all show it. The ord
 node failure would take down, then the rest. The first point is the overall answer, so it must be true on its own. Only
 what the manager or the CIB status knows is reported, and nothing that is already over.
 
-`Said` and `Sentence` are localized messages. An arbiter is a tie-breaker outside the cluster.
+Terms:
+- manager: a node's main cluster process. `reply` is its status reply.
+- wait: something that the manager is waiting for. If `stops_all` is true, no resource is started meanwhile.
+- question: a request that an operator decide whether to fail over from a lost node.
+- step: what the operator should do next about a point.
+- pinned: a service that can run on no other node.
+- arbiter: a tie-breaker outside the cluster.
+- `Said`, `Sentence`: localized messages. `say` builds one from its code, and fields named `said` hold one.
+
+The codes passed to `make_point` name messages in `quorate.model.words.english.cluster`.
 """
 
 from __future__ import annotations
@@ -38,6 +47,7 @@ from .next_loss import PinnedService, barred_by_failures, find_pinned, memory_sh
 from .resource_state import TRANSITIONAL_STATES, first_non_serving_member, is_disabled, is_serving, lacks_promoted
 
 _UNDO_STEP = say("cluster.if-over")  # introduces a command that undoes an operator's setting
+# These commands assert a fact about a node, and help only if it is true. They are never suggested on their own.
 _ASSERTING_COMMANDS = (
     "stonith_admin --confirm",
     "quorate takeover",
@@ -189,6 +199,7 @@ def _lost_node_commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str
 def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
     """Return the device that failed to fence one of the nodes, or "" if the manager names none."""
     for wait in reply.waiting:
+        # the field "look" holds a nested message that says where to look
         hint = wait.said.fields.get("look") if wait.said is not None and wait.said.fields.get("node") in nodes else None
         while isinstance(hint, Sentence) and hint.code != "manager.fencing-fails":
             hint = hint.fields.get("look")
@@ -214,7 +225,7 @@ def _lost_node_step(reply: StatusReply, nodes: Collection[str]) -> Said:
 
 def _is_ignoring_quorum(reply: StatusReply) -> bool:
     """Return whether this partition continues without quorum, because it is configured to."""
-    return not reply.quorate and "fence" in reply.rights
+    return not reply.quorate and "fence" in reply.rights  # `rights` names the partition's permissions
 
 
 def _standstill_point(reply: StatusReply) -> Point:
@@ -307,10 +318,11 @@ def _risk_points(cluster: ClusterStates) -> Iterator[Point]:
     yield from possibly_active_points(cluster)
     yield from _unfenceable_points(
         cluster
-    )  # first, as in the doctor, because it persists after the offline nodes are back
+    )  # This comes first, as in the doctor, because the risk remains after the offline nodes are back.
     if missing_nodes := _absent_nodes_risking_quorum(
         reply
-    ):  # then any further node failure is an outage, fenced or not
+        # With these nodes absent, any further node failure is an outage, whether or not that node is fenced.
+    ):
         yield replace(
             make_point("warning", "next-quorum", nodes=missing_nodes), step=_bring_back_step(cluster, missing_nodes)
         )

@@ -1,11 +1,12 @@
 """Tracks which resources may be running on this node, and which ones the node is permitted to start.
 
 The executor records the resources that are known to be active and those whose state is uncertain. It needs this record
-to stop all resources, to decide whether a resource may be restarted in place, and to hand over to the next manager
-process in the same boot.
+to stop all resources, to decide whether a resource may be restarted in place, and to hand over to the next manager (the
+node's main cluster process) in the same boot. A resource's `name` here is a pair (node, resource id).
 
 Two permissions of the partition matter here (`core/quorum`). `take_over` lets it start any resource. `keep` only lets
-it continue to run the resources that it already has.
+it continue to run the resources that it already has. The current permissions arrive in a `Situation` event, as
+`rights`.
 """
 
 from __future__ import annotations
@@ -28,8 +29,8 @@ from .queue import ResourceKey
 # always allowed. An action that starts or promotes one needs the `take_over` permission. The `keep` permission is
 # enough if the resource has been here since this node last had `take_over`, because no other node can be running it (a
 # restart in place under no-quorum-policy=freeze, or while a lost node is still to be fenced). A fence device is needed
-# to obtain `take_over` in the first place, so it requires less. So does a resource whose `requires` attribute says so
-# (`model/cib/start_requirements`).
+# to obtain `take_over` in the first place, so it may start with only the permission to fence or to keep. A resource
+# with `requires=quorum` or `requires=nothing` also needs less (`model/cib/start_requirements`).
 
 STARTING_OPERATIONS = frozenset({"start", "migrate_from"})
 ACTIVATING_OPERATIONS = STARTING_OPERATIONS | {"promote"}
@@ -134,8 +135,8 @@ def with_running_parameters(
     `active_request` is the request by which the resource is known to be active here. `last_request` is the most recent
     request for it on this node. Either is None if unknown. Only stops, demotes and probes are changed.
 
-    A probe uses the parameters of the start because an agent that is given a new address would not see the old one. The
-    digest of the result then tells the scheduler that a configuration change has not reached the resource yet.
+    A probe uses the parameters of the start. For example, an IP agent that is given a new address would not see the old
+    one. The digest of the result then tells the scheduler that a configuration change has not reached the resource yet.
 
     A resource that is no longer configured is stopped and probed with the parameters of its last request. Without
     parameters, an agent can neither stop it nor report that there is nothing to stop.
@@ -303,6 +304,7 @@ class Activity:
         In that case the resource still runs with its start parameters, whereas the probe carries the new ones.
         """
         active_request = self._cleared.pop(name, None)
+        # this mark says that the configuration has changed since the cleanup
         if active_request is not None and probe.meta.get(AS_STARTED) == "true":
             for requests in (self.active, self._uncertain):
                 if name in requests:

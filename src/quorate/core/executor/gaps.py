@@ -1,9 +1,17 @@
 """Ensures that reacting to a service event never has a worse result than polling would have had.
 
-An event is a notification from the kernel or systemd that a service may have stopped. It triggers an early run of the
-monitor. A gap is a period in which the service is down. Events detect every gap, including an intentional one, such as
-a restart by an administrator or a package upgrade, which polling would usually miss. Therefore, from an event until the
-next regular monitor, the node:
+Terms:
+- event: a notification from the kernel or systemd that a service may have stopped. It triggers an early run of the
+  monitor.
+- gap: a period in which the service is down.
+- hold: a failed monitor result is *held* while it is not yet written to the cluster's replicated log.
+- ban: the effect of a failed start, which keeps the resource off the node until the failure is cleared.
+- `Recovery`: how the cluster would recover from a failure. "restart" restarts the service on its node, and "move" moves
+  it. "lasting" cannot be undone, as with a promotion elsewhere, a fenced node or a blocked service. "polled" means that
+  monitoring on events is turned off.
+
+Events detect every gap, including an intentional one, such as a restart by an administrator or a package upgrade, which
+polling would usually miss. Therefore, from an event until the next regular monitor, the node:
 
 - holds back a failed monitor result, unless the service has crashed or would only be restarted in place,
 - probes the service before the recovery stops it, because it may have come back since it failed,
@@ -40,13 +48,14 @@ RETRY_NS = SECOND  # between two attempts of a stop or a start
 RECOVERY_NS = 3 * SECOND  # the time that recovery after a regular monitor may need to reach its start action
 LAST_PROBE_MS = 3_000  # the longest that a probe may delay the stop
 BAN_NS = 60 * SECOND  # how long until a failed start is cleared
-PROBE_PAUSES_NS = (2 * SECOND,) * 15 + (10 * SECOND,) * 9 + (30 * SECOND,) * 16  # ten minutes
+# the pauses between the probes of a stopped service, ten minutes in all
+PROBE_PAUSES_NS = (2 * SECOND,) * 15 + (10 * SECOND,) * 9 + (30 * SECOND,) * 16
 GAPS_MAX = 4096
 PROBE_TIMER = "executor-probe:"
 BAN_TIMER = "executor-ban:"
 
 _OCF_NOT_CONFIGURED = 6
-# any other code may ban the resource from one node or from all
+# The exit codes of a soft failure. Any other code may ban the resource from one node or from all.
 _SOFT_CODES = frozenset({results.OCF_ERROR, results.OCF_NOT_RUNNING})
 
 
@@ -83,7 +92,9 @@ class Gaps:
         self._can_clear = can_clear
         self._gaps: dict[str, Gap] = {}
         self._bans: dict[str, None] = {}  # the resources whose failed start is still to be cleared
+        # the gap whose failed monitor result was logged most recently
         self._last_failure: Gap | None = None
+        # until this time, a service that is stopped shares the gap of `_last_failure`
         self._recovery_until = 0
 
     def describe_held(self) -> list[tuple[str, Sentence]]:
@@ -122,6 +133,8 @@ class Gaps:
     ) -> bool:
         """Decide whether the failed result of an early monitor is held back from the log for now, and return the
         decision.
+
+        `is_recovering` is true if the service's own supervisor is restarting it.
         """
         gap = self._gaps.get(monitor.resource)
         if gap is None:
@@ -133,6 +146,7 @@ class Gaps:
         return is_held
 
     def _find_end_of_hold(self, gap: Gap, outcome: results.Outcome, recovery: Recovery, is_recovering: bool) -> int:
+        """Return until when a failed result is held back. `gap.began_at` means that it is not held at all."""
         rc, status, _ = outcome
         is_soft = status == TIMEOUT or (status == COMPLETE and rc in _SOFT_CODES)
         if is_recovering or recovery == "polled":
@@ -153,8 +167,8 @@ class Gaps:
     def refutes_failure(self, resource: str, now: int) -> bool:
         """Record a successful monitor result, and return whether it shows that an overdue gap has ended by itself.
 
-        Such a result is not logged. The history is cleared instead, and the result would then represent a monitor that
-        no longer runs.
+        In that case the service's history is cleared instead of logging the result. Clearing cancels the monitor, so a
+        logged result would describe a monitor that no longer runs.
         """
         gap = self._gaps.get(resource)
         if gap is None or not (gap.is_overdue and self._can_clear):
@@ -284,8 +298,9 @@ class Gaps:
     def record_probe_result(self, resource: str, is_active: bool, now: int) -> None:
         """Record the result of a probe that this node ran on its own initiative.
 
-        If the service is back, the failure was only a gap, and it is cleared with the rest of the history. The cluster
-        then probes the service itself and recovers it as a resource that is active on more than one node.
+        If the service is back, the outage was only temporary, and its failure is cleared with the rest of the history.
+        The cluster then probes the service itself. If it has been started elsewhere meanwhile, the cluster recovers it
+        as a resource that is active on more than one node.
         """
         gap = self._gaps.get(resource)
         if gap is None:
@@ -318,6 +333,7 @@ class Gaps:
             self._end_probes(cleanup.resource, gap)
 
     def _build_refresh(self, resource: str) -> HistoryCleared:
+        """Return the log entry that clears the resource's history on this node, so that the cluster probes it again."""
         return HistoryCleared(request="", node=self._node, resource=resource, exact=True)
 
     def _begin_probes(self, resource: str, gap: Gap, now: int) -> None:

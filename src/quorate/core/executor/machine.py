@@ -1,6 +1,16 @@
 """The executor of one node: a state machine that runs the actions committed to the cluster log and writes their results
 back to it.
 
+Terms:
+- manager: the node's main cluster process. The executor is one of its *parts* (components).
+- job: one run of an agent, queued or in progress. A *local* job is requested by the executor itself, not through the
+  log.
+- outcome: the tuple (rc, op-status, reason). A resource's `name` is the pair (node, resource id).
+- service event: a notification from the kernel or systemd that a service may have stopped. It triggers an *early* run
+  of the monitor. The event with which a failure began is its *onset*.
+- gap: the period after a service event in which the outage may be intentional, so that a failed result may be *held*
+  back from the log; see `gaps`.
+
 The executor decides when each action begins (one at a time for each resource, different resources in parallel), whether
 this node is still permitted to run it, when a monitor runs next, and whether its result has changed and must be logged.
 It also ensures that each result enters the log exactly once. `activity` tracks what may be running here, and `results`
@@ -8,8 +18,6 @@ holds the results that wait for agent metadata.
 
 It does not decide which actions exist (the scheduler and the controller do), how an agent is run (`host`), or what runs
 on remote nodes (`core/remotes`).
-
-A gap is the period after a service event in which the outage may be intentional; see `gaps`.
 
 Source: Pacemaker's executor, as its users see it: a state change cancels the resource's monitors, and monitors report
 changes.
@@ -107,10 +115,11 @@ class Executor(ManagerPart):
         self._activity = Activity()
         self._awaiting_metadata = AwaitingMetadata(self._log_result, self._effects)
         self._queues: dict[ResourceKey, ResourceQueue] = {}
-        self._runs: dict[str, ResourceQueue] = {}
+        self._runs: dict[str, ResourceQueue] = {}  # by the key of a running agent
         self._limited_runs: dict[str, None] = {}  # runs that PARALLEL_MAX limits
         self._ready: OrderedDict[ResourceKey, None] = OrderedDict()  # queues that wait because of PARALLEL_MAX
-        # None: the timer is for a delayed job at the head of the queue
+        # By timer name: the resource, and the monitor that is due. The monitor is None if the timer is for a delayed
+        # job at the head of the queue.
         self._timers: dict[str, tuple[ResourceKey, RecurringMonitor | None]] = {}
         self._devices = devices.RegisteredDevices()
         self._early_monitors = early_monitors.EarlyMonitors()
@@ -326,6 +335,7 @@ class Executor(ManagerPart):
         elif request.interval_ms:
             self._begin_recurring(resource_queue, request, now)
         else:
+            # these operations leave the resource's monitors running
             if request.operation not in LEAVES_MONITORS:
                 self._cancel_all_recurring(resource_queue)
             self._gaps.record_request(request, now)
@@ -421,6 +431,7 @@ class Executor(ManagerPart):
         ):
             self._onsets.on_event(resource_queue.name, event, now)
             monitor = early_monitors.find_monitor(resource_queue)
+            # "polled" means that monitoring on events is turned off for this resource
             if monitor is None or (recovery := self._predict_recovery(monitor.request)) == "polled":
                 continue
             self._gaps.open(event, monitor, now)
@@ -571,7 +582,7 @@ class Executor(ManagerPart):
             return
         job, resource_queue.current = resource_queue.current, None
         self._wall = (event.started_at + event.execution_ms // 1000, now) if event.started_at else self._wall
-        if event.alive:
+        if event.alive:  # the agent could not be killed
             self._effects.report(
                 "error", "agent-survives", resource=job.request.resource, operation=job.request.operation
             )

@@ -24,7 +24,8 @@ TRIGGER_WINDOW_NS = (
     # not caused by it.
 )
 PENDING_MAX = 16  # per service; beyond that, a new event replaces the newest one
-_KINDS = {"systemd": "unit", "service": "service"}  # The class `service` stands for a unit or for an init script.
+# By agent class: the kind of event to report. The class `service` stands for a unit or for an init script.
+_KINDS = {"systemd": "unit", "service": "service"}
 
 
 class PendingEvent(msgspec.Struct, frozen=True):

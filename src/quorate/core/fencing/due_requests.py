@@ -26,7 +26,8 @@ class DueRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     target: str
     action: str
-    boot_id: str  # The target's boot id when the need arose. A different boot id makes the fencing unnecessary.
+    # The target's boot id when the need arose. A different boot id makes the fencing unnecessary.
+    boot_id: str
     cause: Said
     client: str
     delay_ms: int
@@ -84,6 +85,7 @@ def manual_confirmation(
     refusal: Said = ""
     if target not in state.nodes:
         refusal = say("refusals.no-node", node=target)
+    # A graced node is up, but its manager (main cluster process) is gone.
     elif is_present(presence) and presence is not Presence.GRACED:
         refusal = say("refusals.alive-fence-it", node=target)
     reason = refusal or say("reasons.confirmed-by", user=client)
@@ -110,6 +112,7 @@ def recent_fencing(request: protocol.FenceAsked, wall_time: int, state: Replicat
         return None
     for fence in reversed(state.fences.values()):
         result = fence.result
+        # A result is refuted if the target was seen to keep running.
         if result is None or not result.confirmed or is_refuted(result) or result.target != request.target:
             continue
         if fence.request.action == request.action and result.at >= wall_time - -(-request.tolerance_ms // 1000):

@@ -3,13 +3,22 @@
 This module decides when the next fence agent runs, what its exit status means, and when the request has succeeded or
 failed.
 
+Terms:
+- level: a fencing level, whose devices must all succeed. A *step* is one action of one of its devices.
+- host check: asking a device, by its `list` or `status` action, whether it can fence the target.
+- virtual device: a device that runs no agent, and only waits until the target has certainly self-fenced
+  (`watchdog_fencing`). Its `wait_ms` is not 0.
+- fence race: both partitions may fence each other. After a failure they retry in alternating time slots, their *turns*
+  (`turns`).
+- view: an agreed membership. A `Situation` has the current view and the partition's permissions (`rights`).
+- void: a result that says that the request became obsolete, not that it failed.
+
 A job continues only while the request is open, this node is permitted to fence, and the target has not rebooted. This
-is checked again before each agent run, also after a delay. While this node is between views (agreed memberships), the
-job waits. A running agent is never interrupted, because half a reboot is worse than a whole one.
+is checked again before each agent run, also after a delay. While this node is between views, the job waits. A running
+agent is never interrupted, because half a reboot is worse than a whole one.
 
 A device runs at most `pcmk_action_limit` actions at once; further ones are queued here. The device's own monitor is not
-counted, because a hung monitor must not hold up a fencing. Virtual devices (`watchdog_fencing`) run no agent and only
-wait.
+counted, because a hung monitor must not hold up a fencing.
 """
 
 from __future__ import annotations
@@ -88,7 +97,7 @@ class FenceJob(msgspec.Struct):
     check_tries: int = msgspec.field(default=0, name="questions")  # The number of tries of that host check.
     # Devices that are known to be able to fence the target.
     verified_devices: set[str] = msgspec.field(name="checked", default_factory=set)
-    waits_until: int = 0
+    waits_until: int = 0  # When the job's timer fires; 0 if it is not set.
     awaited_agents: set[str] = msgspec.field(
         name="waits_for", default_factory=set
     )  # Agents whose metadata has not been loaded yet.
@@ -134,7 +143,7 @@ class FenceExecution:
         self.results: dict[str, entries.FenceResult] = {}
         # By target: the turns in the fence races in which this node has requested fencing.
         self.turns: dict[str, Turns] = {}
-        self._facts = facts
+        self._facts = facts  # What each fence agent supports, by agent name.
         self._wall = wall
         # Device id -> (time of the read, hosts, the device's configuration at that time).
         self._host_lists: dict[str, tuple[int, frozenset[str], Device]] = {}
@@ -205,6 +214,7 @@ class FenceExecution:
         configured is always kept.
         """
         is_configured = options_at(state.cib, self._wall.local).priority_fencing_delay_ms is not None
+        # `exclusive` means that no other partition can have permission to fence.
         is_race = self._situation is not None and not self._situation.exclusive and not is_configured
         if not is_race or not job.was_absent or job.request.client != CONTROLLER:
             return
@@ -416,8 +426,8 @@ class FenceExecution:
         return max(1, timeout_ms - (now - job.step_began_at) // MILLISECOND) if job.step_began_at else timeout_ms
 
     def _wait_for_virtual_device(self, job: FenceJob, step: FenceStep, now: int, state: ReplicatedState) -> None:
-        """Wait until the target's promise to self-fence has expired."""
-        # It is about to rejoin, and is then not fenced.
+        """Wait until the target has certainly self-fenced, which it has promised to do within a known time."""
+        # The target is about to rejoin, and is then not fenced.
         if state.presence(job.request.target) is Presence.JOINING:
             job.virtual_wait_until = 0
             self._wait(job, now + SECOND)
@@ -612,6 +622,7 @@ class FenceExecution:
     def _has_time(job: FenceJob, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
         """Return whether a failed action may be retried within its timeout."""
         used_fraction = (now - job.step_began_at) / MILLISECOND / max(1, timeout_ms)
+        # `alive` means that the agent could not be killed.
         return used_fraction < RETRY_TIME_FRACTION and not event.missing and not event.alive
 
     def _on_step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
@@ -670,14 +681,15 @@ class FenceExecution:
         """Return whether the job's request is missing from the replicated state.
 
         This happens when this node has merged with other nodes, perhaps the target itself, and adopted their state. The
-        target will be powered off anyway, and nodes that do not know why would fence it again.
+        agent will power the target off anyway. So the request must be logged again, or the other nodes would take that
+        for a new loss and fence the target a second time.
         """
         request = job.request
         return request.id not in state.fences and state.boot_ids.get(request.target, "") == request.boot_id
 
     def _is_target_still_sending(self, job: FenceJob, state: ReplicatedState) -> bool:
-        """Return whether the boot that should have ended still sends messages, from its manager or only from its
-        messaging engine.
+        """Return whether the boot that should have ended still sends messages, from its main cluster process or only
+        from its messaging engine.
 
         This is always False for a virtual device, which has already waited for the target to stop, and for a device
         that only revokes disk access, which leaves the reset to the node.
@@ -701,7 +713,7 @@ class FenceExecution:
         situation = self._situation
         fence = state.fences.get(job.request.id)
         if fence is None or not fence.is_open:
-            return "settled"
+            return "settled"  # The request already has a result, or no longer exists.
         boot_id = state.boot_ids.get(job.request.target, "")
         if job.request.action != "on" and boot_id not in ("", job.request.boot_id):
             return "booted"

@@ -5,8 +5,8 @@ This module decides which resources belong to the failover of a lost node (those
 there), when the failover is complete, and the text of the report. Every node records the times, and the node that is DC
 at the end reports them. No cluster decision depends on them.
 
-Source: the project's scenario S2 (heartbeats lost on every path; reset sent; power is off; no access by the old node;
-resources start; gratuitous ARP).
+The steps are: heartbeats lost on every path; reset sent; power is off; no access by the old node; resources start;
+gratuitous ARP. They follow scenario S2 of docs/scenarios.md.
 """
 
 from __future__ import annotations
@@ -148,6 +148,7 @@ class FailoverReporter:
             if timeline.is_member and timeline.request is not None and timeline.request.id == result.id:
                 del self.timelines[result.target]  # The member stays up. Another attempt gets a new timeline.
             return
+        # `settled_by` is None unless the node is known to be stopped.
         if settled_by(state.presence(result.target)) is None or result.boot_id != timeline.boot_id:
             return
         timeline.result, timeline.off_at = result, now

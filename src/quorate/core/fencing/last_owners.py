@@ -1,11 +1,12 @@
 """Tracks what each node was running in the last state that all members are known to share.
 
-A fence race favors the partition that runs more (`race`), so both partitions must compute the same loads. But a split
-is only noticed one token timeout after it happens. Until then the log advances in one partition, or differently in
-both. If each used its own latest state, both might wait or both might fence at once.
+When two partitions may fence each other, the one that runs more is favored (`race`). What a node runs is measured as
+its *load* (`Load`), so both partitions must compute the same loads. But a split is only noticed one token timeout after
+it happens. Until then the replicated log advances in one partition, or differently in both. If each used its own latest
+state, both might wait or both might fence at once.
 
-Each partition therefore uses the newest state that every member has acknowledged. If the two still differ, it is only
-by what was in flight at the moment of the split.
+Each partition therefore uses the newest state that every member of the view (the agreed membership) has acknowledged.
+If the two still differ, it is only by what was in flight at the moment of the split.
 """
 
 from __future__ import annotations
@@ -43,8 +44,10 @@ def load_of_node(state: ReplicatedState, node: str, *, with_won: bool = False) -
 
 
 def won_load(cib: Cib, node: str) -> Load:
-    """Return the load from the keys and claims that the node's programs have won in the two-node key-value store. An
-    example is a primary that no cluster agent runs, such as Patroni's.
+    """Return the load from what the node's programs hold ("have won") in quorate's two-node key-value store.
+
+    A key, such as the leader key of a Patroni primary, counts like a promoted instance. A claim (a name that a program
+    has reserved for its node) counts like an instance.
     """
     wins = won.parse_attribute(get_any_attribute(cib, node, won.ATTRIBUTE))
     return (0, wins.keys, wins.claims)

@@ -1,6 +1,18 @@
 """The fencing state machine of one node: it requests fencing (as DC or for an operator), tracks the requests, and
 executes those assigned to it.
 
+Terms:
+- need: the state that a fencing must bring its target into, as (target, "on" | "down" | "off").
+- due request: a fencing that is needed but is not in the replicated log yet. Once there, it is *open* until it has a
+  result.
+- void: a result that says that the request became obsolete, not that it failed. A result `by_hand` is an operator's
+  confirmation.
+- late order: a fencing command for an earlier boot of the target.
+- fence race: both partitions may fence each other. One of them waits for a fencing delay, and after a failure they
+  retry in alternating *turns*.
+- refuted: a device is refuted, and then distrusted, if it has reported a node as off that kept running.
+- `Situation`: an event with the current membership and the partition's permissions (`rights`).
+
 This module decides when a request is put into the replicated log, when an open request makes a new one unnecessary, how
 long to wait before a retry, and when a request whose executor is gone has an unknown outcome. The scheduler and the
 operator decide which node is fenced and why. `plan` chooses the devices and steps, and `execution` runs them.
@@ -12,7 +24,7 @@ A needed fencing is never given up. Each failure doubles the backoff (1 s to 60 
 the target or an operator's confirmation ends the retries. A request names the target's boot id, so that a node that has
 since rebooted is not fenced because of its earlier boot.
 
-Source: the project's rules of the log 4 and 8.
+Source: docs/rules.md, "Rules of the log", rules 4 and 8.
 """
 
 from __future__ import annotations
@@ -90,8 +102,8 @@ class Fencer(ManagerPart):
     def __init__(self, node: str, *, token_ms: int = 1_000) -> None:
         self.node = node
         self.token_ms = token_ms
-        self.last_owners = LastOwners()
-        self._facts: dict[str, AgentCapabilities] = {}  # By agent name.
+        self.last_owners = LastOwners()  # What each node ran before a split, which decides a fence race.
+        self._facts: dict[str, AgentCapabilities] = {}  # What each fence agent supports, by agent name.
         self._metadata_requested: set[str] = set()
         self._wall = WallTime()
         self._execution = FenceExecution(node, self._facts, self._wall, token_ms)
@@ -116,9 +128,11 @@ class Fencer(ManagerPart):
         self._confirmations: dict[str, tuple[entries.FenceResult, int]] = {}
         # (target, boot id) pairs whose postponement has been logged.
         self._postponed: set[tuple[str, str]] = set()
+        # Send errors on this node's links, which lengthen its fencing delay.
         self._links = OwnLinks(node, token_ms)
         self.failover_reporter = FailoverReporter(node)
-        self._refuted_devices: dict[str, str] = {}  # The distrusted devices, as last reported.
+        # The distrusted devices, as last reported: device -> the node that it falsely reported as off.
+        self._refuted_devices: dict[str, str] = {}
         # The CIB's `configuration_changes` when the devices' agents were last read.
         self._configuration_changes = -1
         self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_changes`.
@@ -603,11 +617,12 @@ class Fencer(ManagerPart):
     def _with_fencing_delay(
         self, due_request: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation
     ) -> DueRequest:
-        """Return the request with its fencing delay: if the other partition may be about to fence this one, the one
-        that should lose waits.
+        """Return the request with its fencing delay. If both partitions may be about to fence each other, the one that
+        should lose waits.
 
-        This replaces the delay from the transition graph. The graph computes `priority-fencing-delay` from a different
-        sum, so both partitions might wait and then fence each other.
+        This replaces the delay from the transition graph. The scheduler computes `priority-fencing-delay` from a
+        different sum of priorities than `race` does. With the graph's delay, both partitions might wait and then fence
+        each other.
         """
         # A remote node fences no one.
         if due_request.by_operator or due_request.action == "on" or due_request.target in remote_names(state.cib):

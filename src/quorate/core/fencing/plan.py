@@ -3,6 +3,10 @@
 This module decides which devices are tried in which order, when a reboot is split into off and on, the timeouts of each
 step and of the whole request, the delays, and which node executes the request. All are pure functions of the replicated
 state and the request, so every node computes the same plan.
+
+A *virtual device* runs no agent, and only waits `wait_ms` until the target has certainly self-fenced. There are two:
+the watchdog, and the *lapse*, which is the expiry of the target's promise to self-fence. A device is *distrusted* if it
+has reported a node as off that kept running. `facts` has what each fence agent supports, by agent name.
 """
 
 from __future__ import annotations
@@ -129,7 +133,7 @@ def steps_of(
 ) -> list[FenceStep]:
     """Return the steps of one level.
 
-    A reboot with several devices, or with one that cannot reboot, becomes `off_steps` on all devices and then `on_steps` on all.
+    A reboot with several devices, or with one that cannot reboot, becomes `off` on all devices and then `on` on all.
     """
     delays = {device.id: delay_ms(device, target, request) for device in level.devices}
 

@@ -1,18 +1,19 @@
 """Handles two fencing races: between two partitions that may both fence, and between a fencing command and its target's
 next boot.
 
-When nothing else prevents both partitions from fencing each other (two nodes without an arbiter, or
-no-quorum-policy=ignore), one of them waits for a *fencing delay*. The partition that runs the services should win,
-unless it knows that it is unhealthy. Both partitions have the same record of the last state that they shared
-(`last_owners`), so both agree on which is favored. But only a node itself knows the state of its own links, so being
-unhealthy must cost a longer delay than not running the services.
+When nothing else prevents both partitions from fencing each other (two nodes without an arbiter as tie-breaker, or
+no-quorum-policy=ignore), one of them waits for a *fencing delay*. The partition that runs the services is *favored*: it
+should win, unless it knows that it is unhealthy. Both partitions have the same record of the last state that they
+shared (`last_owners`), so both agree on which is favored. But only a node itself knows the state of its own links, so
+being unhealthy must cost a longer delay than not running the services. After a failed attempt, the partitions retry in
+alternating time slots, their *turns* (`turns`).
 
 The delay is as long as the winner's fencing needs. It adds to the outage when the active one of two nodes has died,
 unless the device reports that the node is already off (`execution`). `priority-fencing-delay` sets a different delay,
 even if no resource has a priority, or disables it (0). If any device has `pcmk_delay_base` or `pcmk_delay_max`, that
 applies instead.
 
-Source: the project's scenario S3; Pacemaker Explained, priority-fencing-delay.
+Source: scenario S3 of docs/scenarios.md; Pacemaker Explained, priority-fencing-delay.
 """
 
 from __future__ import annotations
@@ -41,9 +42,10 @@ from .turns import Turns
 
 # Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race. It
 # reports the fault to the other nodes while it still has a path to them. If the report arrives in time, the other node
-# need not wait at all. That is the usual case, because cables are normally pulled one after the other. The other node
-# may miss the withdrawal of a report. This node therefore counts as faulty for longer than that can go unnoticed, and
-# withdraws nothing while the two are separated.
+# need not wait at all. That is the usual case, because cables are normally pulled one after the other. When the link
+# recovers, the node withdraws its report, but the other node may miss that and still not wait. So this node goes on
+# counting as faulty until the other node must have received the withdrawal, and it withdraws nothing while the two are
+# separated.
 
 
 FAULTY_LINKS_ATTRIBUTE = "#faulty-links"  # A private attribute of the node that has the faulty links.
@@ -95,6 +97,7 @@ class OwnLinks:
             return []
         self._faults = {link: at for link, at in self._faults.items() if now - at <= FAULT_NS}
         timer = fx.SetTimer(name=TIMER, at=now + RESUBMIT_NS)
+        # An absent node is not known to be stopped.
         is_split = any(blocks_takeover(state.presence(name)) for name in situation.absent)
         if bool(self._faults) is is_reported or (is_reported and is_split) or now < self._submitted_at + RESUBMIT_NS:
             return [timer]
@@ -198,7 +201,8 @@ def _login_ms(cib: Cib, device: str) -> int:
     return longest_ms
 
 
-# Extra fencing delays for a partition that knows it is unhealthy. It should win only if there is no other.
+# The number of extra fencing delays for a partition that knows it is unhealthy. It should win only if the other
+# partition is dead.
 UNHEALTHY_DELAYS = 2
 HEALTH_PREFIX = "#health"
 
@@ -227,7 +231,8 @@ class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
         """Return the turns for a race that begins now. If another node made the first attempt, it is not known how long
         the target still waits.
         """
-        # This lasts until one fencing delay before the target's first attempt.
+        # A faulty target waits longer, so this partition may retry freely until one fencing delay before the target's
+        # first attempt.
         clear_ms = (UNHEALTHY_DELAYS - (not self.is_favoured)) * self.delay_ms + self.open_ms
         is_clear = is_first_attempt and self.is_target_faulty and not self.is_faulty
         return Turns(
@@ -255,12 +260,13 @@ def race_position(
     Return None if there is no race, or if devices have delays of their own. `faulty_links` is this node's own count of
     its faulty links.
 
-    A node that was offline before the split belongs to neither partition. If each counted it for the other, both would
-    wait and then fence each other.
+    A node that was offline before the split belongs to neither partition. If each partition counted that node for the
+    other, both would wait and then fence each other.
 
-    A newly started manager that has not shared a view (membership) with the target does not know what the target runs,
-    and the target may be about to fence. It therefore waits like a node with a fault.
+    A newly started manager (main cluster process) that has not shared a view (membership) with the target does not know
+    what the target runs, and the target may be about to fence. It therefore waits like a node with a fault.
     """
+    # `exclusive` means that no other partition can have permission to fence.
     if situation.exclusive or is_present(state.presence(target)):
         return None
     if situation.view is not None and node_id(state, target) in situation.view.nodes:
@@ -319,9 +325,10 @@ def partition_weight(
     """Return the weight of a partition: its resource priorities, promoted instances and instances. The lowest node id
     breaks a tie.
 
-    `shared_loads` is the load of each node at the time of the split. `with_won` adds what a node has won in the
-    key-value store (`won_load`) if the node is not in `shared_loads`. It is for cases in which an arbiter decides,
-    because members of an older release do not count that.
+    `shared_loads` is the load (what it runs) of each node at the time of the split. For a node that is not in
+    `shared_loads`, `with_won` also counts what its programs hold in quorate's two-node key-value store (`won_load`).
+    `with_won` is only for cases in which an arbiter decides. In a fence race both partitions must compute the same
+    weights, and members of an older release do not count the store.
     """
     names = list(nodes)
     loads = [

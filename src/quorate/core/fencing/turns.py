@@ -39,8 +39,8 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
     def retry_delay_ms(self, now: int, *, is_faulty: bool) -> int:
         """Return the delay of a retry.
 
-        A partition with a fault of its own should win only if there is no other. It skips one turn if it is favored,
-        and otherwise a minute's worth of turns.
+        A partition with a fault of its own should win only if the other partition is dead. It skips one turn if it is
+        favored, and otherwise a minute's worth of turns.
         """
         skipped_ns = 0 if not is_faulty else 2 * self.delay_ns if self.is_favoured else BACKOFF_NS_MAX
         return -(-(skipped_ns + self.wait_ns(now + skipped_ns)) // MILLISECOND)

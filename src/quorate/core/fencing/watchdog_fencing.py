@@ -27,7 +27,8 @@ from quorate.model.options import ClusterOptions
 
 WATCHDOG = "watchdog"  # The device name that Pacemaker's fencing topology uses.
 DISK_AGENT = "fence_quorate_disk"
-# Transient attribute of a node whose watchdog could not be armed; used when promises are assumed.
+# The transient attribute of a node whose watchdog could not be armed. It is used for nodes that state no promise of
+# their own.
 UNARMED = "#watchdog-unarmed"
 
 

@@ -1,17 +1,24 @@
 """Process groups for applications, built on the engine's views and totally ordered messages.
 
-The engine is the membership and messaging layer, and a view is its agreed list of members. This module decides each
-group's views (the engine's view, restricted to the nodes where a program has joined), which client receives which
-message, and how much of the engine's queue applications may use. The ordering itself is done by any engine behind
-`model/engine/group.py`. Sockets and slow readers are handled by the host.
+Terms:
+- engine: the membership and messaging layer. A *view* is its agreed list of members.
+- manager: the node's main cluster process. This layer sits between the engine and the manager, and passes the manager's
+  traffic through unchanged.
+- client: a local program that has asked to join a group. Its `member` id is a random number.
+- roster: the list of one node's group members.
+- settlement: the ID of the view in which rosters were last exchanged.
+- transitional: a node that comes from the same previous view as this one.
+- token: the number that identifies a submitted message.
 
-The layer sits between the engine and the manager of one node, and passes the manager's traffic through unchanged. When
-a new view contains nodes that did not come from this node's previous view, every node sends a `Roster` of its local
-group members. Once all rosters are delivered, which happens at the same point of the total order on every node, the
-view is *settled* and the groups get their new views. If nodes have only left, no rosters are needed and the group views
-follow at once. Each submitted message names its *settlement*, the ID of the view in which rosters were last exchanged.
-Every node discards a message that is delivered in another settlement, so the sender submits it again after the next
-one.
+This module decides each group's views (the engine's view, restricted to the nodes where a program has joined), which
+client receives which message, and how much of the engine's queue applications may use. The ordering itself is done by
+any engine behind `model/engine/group.py`. Sockets and slow readers are handled by the host.
+
+When a new view contains nodes that did not come from this node's previous view, every node sends a `Roster` of its
+local group members. Once all rosters are delivered, which happens at the same point of the total order on every node,
+the view is *settled* and the groups get their new views. If nodes have only left, no rosters are needed and the group
+views follow at once. Each submitted message names its settlement. Every node discards a message that is delivered in
+another settlement, so the sender submits it again once the view has settled.
 
 A node takes part while its manager is joined to the engine. When the manager leaves, the programs on that node are
 notified that their membership has ended, and may join again.
@@ -100,7 +107,7 @@ class GroupLayer:
         self._in_flight: dict[int, _Submission] = {}
         self._last_token = 0
         self._outstanding_bytes = 0
-        self._room_bytes = 0
+        self._room_bytes = 0  # the free space in the engine's queue, as last reported
         self._turn = 0  # the round-robin counter for choosing the next client
 
     def update_names(self, names: Mapping[NodeId, str]) -> None:
@@ -133,6 +140,7 @@ class GroupLayer:
             if request.token < 0:  # negative tokens are reserved for this layer
                 self._effects.append(ToManager(group.SubmissionLost(token=request.token, cause="token")))
                 return
+            # the manager's payload looks like a message of this layer, so it must be escaped
             if request.payload.startswith(applications.ENVELOPE_PREFIX):
                 wrapped = applications.encode_enveloped(applications.Wrapped(request.payload))
                 request = group.Submit(token=request.token, payload=wrapped, bulk=request.bulk)

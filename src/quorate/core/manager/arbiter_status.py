@@ -79,14 +79,14 @@ def arbiters_report(cluster: KnownCluster, arbitration: Arbitration, now: int) -
                 "kind": arbiter.kind,
                 "nature": arbiter.nature.value,
                 "votes": arbiter.weight,
-                "hold": arbiter.hold,
+                "hold": arbiter.hold,  # whether the grant is held permanently
                 "lease_ms": arbitration.lease_ms(arbiter),
-                "word": answer.verdict.value if answer is not None else "",
+                "word": answer.verdict.value if answer is not None else "",  # the answer in effect
                 "counts": answer is not None and answer.is_in_force(now),
                 "left_ms": max(0, answer.until - now) // MILLISECOND if answer is not None else 0,
                 "holder": (answer.holder if answer is not None else "")
                 or (last_answer.holder if last_answer is not None else ""),
-                "token": answer.token if answer is not None else 0,
+                "token": answer.token if answer is not None else 0,  # the grant's fencing token
                 "last": last_answer.verdict.value if last_answer is not None else "",
                 "last_ms": (now - state.last_at) // MILLISECOND
                 if state is not None and last_answer is not None
@@ -107,11 +107,14 @@ def arbiters_report(cluster: KnownCluster, arbitration: Arbitration, now: int) -
         "voters": dict(electorate.votes),
         "tie_breaker": electorate.tie_breaker or "",
         "two_node": electorate.shares_quorum,
-        "deliberating": situation.rights.deliberating,
+        "deliberating": situation.rights.deliberating,  # whether a decision is still awaited
         "objections": list(arbiter_status.objections),
         "postponed": list(situation.postponed),
+        # the operators' failover decisions, by lost node
         "words": {lost.name: lost.decision for lost in arbitration.facts.lost if lost.decision},
+        # ms until each lost node has certainly self-fenced
         "lapses": [[name, max(0, at - now) // MILLISECOND] for name, at in situation.lapsed_at],
+        # the permissions that this partition lacks, with reasons
         "missing": [list(reason) for reason in situation.rights.why],
         "policy": situation.rights.policy,
     }

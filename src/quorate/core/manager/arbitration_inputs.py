@@ -1,8 +1,16 @@
-"""Connects arbitration (`core/arbitration`) to the rest of the manager.
+"""Connects arbitration (`core/arbitration`) to the rest of the manager, the node's main state machine.
 
-An arbiter is something other than a node that helps to decide which partition may continue: it grants a vote, objects
-to a node, or postpones a failover. This module passes facts from the replicated state to arbitration, and provides the
-arbiters' verdicts, from which the partition's permissions (`rights`) are computed.
+Terms:
+- arbiter: something other than a node that helps to decide which partition may continue. It grants a vote for the time
+  of a lease (a *grant*), objects to a node, or postpones a failover. Its answer is a *verdict*.
+- view: an agreed membership, reported by the *engine* (the membership process).
+- replica: this node's copy of the replicated log and state.
+- situation: the current membership and the partition's permissions (`rights`).
+- graced: a node that is up, but whose manager has exited and still has time to come back.
+- spared: a lost node that is expected back, because only its engine seems to have exited.
+
+This module passes facts from the replicated state to arbitration, and provides the arbiters' verdicts, from which the
+partition's permissions are computed.
 
 It also acts when an arbiter objects to this node: the node stops its services, or reboots if the arbiter has the option
 `reboot`. A node that does not stop them in time is reset by its feeder, the process that feeds the watchdog
@@ -76,7 +84,7 @@ class LastManStanding:
         if step is None:
             deadlines = [since + window_ns for since in self._offline_since.values() if since + window_ns > now]
             return [fx.SetTimer(name=VOTERS_TIMER, at=min(deadlines))] if deadlines else []
-        if step.former:
+        if step.former:  # a new change begins; `former` has the voters before it
             reason = "nodes have stayed away" if len(step.names) < len(step.former) else "nodes are back"
             fields = {"voters": " ".join(step.names), "why": reason}
             reports: list[Output] = [fx.Report(severity="notice", code="electorate-changes", fields=fields)]
@@ -145,8 +153,8 @@ class ArbitrationInputs(ManagerPart):
         return replica is not None and replica.have_all_received(index)
 
     def _epoch_and_lineage(self) -> tuple[int, int]:
-        """Return the replica's epoch and the lineage of its configuration (the last epoch in which that could be
-        changed).
+        """Return the replica's epoch (the number of its view) and its lineage (the last epoch in which the
+        configuration could be changed).
         """
         replica = self._cluster.replica
         return (0, 0) if replica is None else (replica.epoch, self._cluster.state.position.lineage)
@@ -160,6 +168,7 @@ class ArbitrationInputs(ManagerPart):
         state, node = cluster.state, cluster.node
         weights = {name: partition_weight(state, (name,), with_won=True) for name in cluster.electorate.votes}
         heaviest = max(weights, key=lambda name: weights[name])
+        # the last element of a weight only breaks ties
         return heaviest == node if any(weights[heaviest][:-1]) else self.arbitration.facts.is_dc
 
     @property
@@ -195,7 +204,9 @@ class ArbitrationInputs(ManagerPart):
         if (view.id.counter, view.id.coordinator) != self.ring:
             self.ring = (view.id.counter, view.id.coordinator)
             self._reset_loss_times(view)
+        # whether another partition may have had quorum meanwhile
         self._cluster.log.may_be_overtaken = self.arbitration.may_have_had_rival_quorum(now)
+        # for how long a new grant would still rule that out
         self._cluster.log.continuity_ms = self.arbitration.continuity_ms(now)
         return self.arbitration.on_view_changed(now)
 
@@ -203,9 +214,10 @@ class ArbitrationInputs(ManagerPart):
         """Forget the loss times that the new view invalidates, so that the waits for those nodes restart.
 
         A loss counts from the last moment at which any node of this partition saw the lost node. A node that joins now
-        may have been in a quorate partition with the lost node until now, so all loss times are dropped. The exception
-        is when the nodes that came from the previous view with this node left no quorum for any other partition. The
-        loss time of a node that is back is always dropped.
+        may have been in a quorate partition with the lost node until now, so all loss times are dropped. They are kept
+        only if no such partition can have existed. That is so if the nodes that come from this node's previous view
+        (the transitional nodes) have so many votes that the rest cannot have quorum. The loss time of a node that is
+        back is always dropped.
         """
         name_of = self._cluster.configuration.name_of
         view_nodes, transitional_nodes = ({name_of(i) for i in ids} for ids in (view.nodes, view.transitional))
@@ -295,6 +307,8 @@ class ArbitrationInputs(ManagerPart):
             and replica.plan is not None
             and replica.plan.source != cluster.node
         ):
+            # This node has adopted another member's state, so it also adopts what that member knows about the last
+            # quorum. A hello is a member's first message in a view.
             self.arbitration.adopt_continuity(replica.hellos[replica.plan.source].continuity_ms)
         voting_nodes = {name for name in electorate.names if presences.get(name) in _VOTING_PRESENCES}
         other_nodes = [name for name in electorate.names if name not in voting_nodes]
@@ -305,6 +319,7 @@ class ArbitrationInputs(ManagerPart):
             sorted(
                 node_name
                 for node_name in electorate.names
+                # the node is absent and not known to be stopped
                 if blocks_takeover(presences.get(node_name, Presence.UNSEEN))
             )
             if synced
@@ -349,6 +364,7 @@ class ArbitrationInputs(ManagerPart):
         self.arbitration.note_quorum(now, quorate=situation.synced and rights.quorate)
         outputs = self._last_man_standing.advance(now)
         could_keep, self._may_keep = self._may_keep, rights.keep or self._may_keep_demoted(situation, now)
+        # `self_fences` is true if the nodes of this cluster promise to self-fence
         if self._may_keep or not (
             could_keep and previous.synced and situation.synced and self._cluster.configuration.self_fences
         ):

@@ -4,8 +4,15 @@ Normally the node logs a shutdown request, and the DC allows it to leave ("lets 
 If there can be no DC, the node stops its services and leaves on its own. Services that are unmanaged or in maintenance
 keep running. If the node is not let go within `shutdown-escalation`, it leaves anyway.
 
-A node whose services keep running must first be released from its promise, its guarantee to self-fence within a known
-time once it is cut off (rule 6 of docs/decisions/0500-self-fencing-promises.md).
+Terms:
+- manager: the node's main cluster process. `Departure` is one of its *parts* (components).
+- promise: a node's guarantee to self-fence within a known time once it is cut off. It is either *stated* by the node in
+  the replicated log, or *assumed* from the cluster options.
+- bound: a node is bound while other nodes may still rely on its promise. It is *released* when a majority of the votes
+  has recorded that the promise no longer applies.
+
+A node whose services keep running must first be released from its promise (rule 6 of
+docs/decisions/0500-self-fencing-promises.md).
 """
 
 from __future__ import annotations
@@ -33,8 +40,8 @@ from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
 RECORDING_TIMER = "node-departure-recording"
-# The longest that a leaving node stays to record the longer promises of the nodes that lose quorum through its
-# departure.
+# Nodes that lose quorum through this node's departure promise a longer time, so that they can stop cleanly. They need
+# this node's vote to record that. It stays at most this long for them.
 RECORDING_NS = 3_000 * MILLISECOND
 
 
@@ -81,6 +88,7 @@ class Departure(ManagerPart):
                 return () if self.has_left else [fx.SetTimer(name=RECORDING_TIMER, at=self._leave_deadline)]
             case ev.Drained() | ev.TimerFired() if self._leave_deadline is not None:
                 self._leave_when_recorded(moment.now)
+            # `Drained` means that the manager has no other work left
             case ev.Drained() if self._awaits_release:
                 self._request_shutdown(moment.now)
             case ev.TimerFired() if event.name == DEPARTURE_TIMER:
@@ -91,6 +99,7 @@ class Departure(ManagerPart):
         """Begin the shutdown, or exit immediately if the request says so."""
         if event.at_once:
             is_emptied = not self._executor.active_services()
+            # `restart_facts` is what the next manager in this boot must know
             self._outputs.emit(self._restart_facts.save_at_exit(is_expected=False))
             self._outputs.emit(fx.StopNode(how="exit", cause="asked to stop at once", is_emptied=is_emptied))
             return
@@ -134,6 +143,7 @@ class Departure(ManagerPart):
         """Return whether no DC can let this node go, because the nodes' settings files differ or its state belongs to
         another cluster.
         """
+        # an outcast's state belongs to another cluster; `is_disputed` means that the files differ
         return self._cluster.log.is_outcast or self._cluster.situation.rights.is_disputed
 
     def intercept_shutdown(self, entry: entries.Entry, now: int) -> bool:
@@ -148,7 +158,8 @@ class Departure(ManagerPart):
 
     def _leave_alone(self, now: int) -> None:
         """Stop the managed services and leave without the DC's permission."""
-        # The other nodes do not know of these services, so an armed watchdog will fire.
+        # The unmanaged services keep running. The other nodes do not know of them, so an armed watchdog stays armed and
+        # will fire.
         spared = self.unmanaged_services()
         save_facts = self._restart_facts.save_at_exit(is_expected=True, spared=spared)
         stop_after_success = fx.StopNode(
@@ -207,14 +218,15 @@ class Departure(ManagerPart):
     def _awaits_lineage(self, now: int) -> bool:
         """Return whether an assumed promise still binds this node, because a majority of the votes has not recorded its
         departure yet.
+
+        An arbiter (a voting third party) records it as a new *lineage*, which is a version of the cluster's state.
         """
         return not self._cluster.promises.is_stated and self._is_still_bound(now)
 
     def _is_still_bound(self, now: int) -> bool:
         """Return whether the promise still binds a node that has been let go.
 
-        An assumed promise (one that follows from the options and was never stated) does not, if a majority knew of the
-        shutdown request.
+        An assumed promise no longer binds it if a majority of the votes knew of the shutdown request.
         """
         return (
             self._cluster.promises.is_stated or self._own_promise.leaves_with_services
@@ -228,6 +240,7 @@ class Departure(ManagerPart):
         # These services are left running, and the other nodes remember them. The watchdog must not reset the node for
         # them.
         running_services = " ".join(self._executor.active_services())
+        # `hellos` has the members of the current membership
         majority_knows = self._cluster.electorate.has_majority(tuple(self._cluster.log.hellos))
         if running_services and is_bound and not majority_knows:
             self._outputs.emit(

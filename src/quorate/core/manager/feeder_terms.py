@@ -1,11 +1,18 @@
 """Sends the feeder its terms: this node's promise, whether services may run here, and which answers count as a renewal.
 
-The feeder is the real-time process that feeds the watchdog. It enforces the node's promise to run no services once a
-set time has passed since the last renewal. A renewal is an answer from a majority of the votes.
+Terms:
+- promise: the node's guarantee to run no services once `off_ms` have passed since the last renewal. The *owed* promise
+  is the one that the other nodes may rely on. The *requested* one, which the feeder is asked to enforce, is at least as
+  strong.
+- renewal: an answer from a majority of the votes. The *grant* (lease) of an arbiter, a voting third party, counts as
+  its answer.
+- feeder: the real-time process that feeds the watchdog and enforces the promise. Its instructions are its *terms*.
+- manager: the node's main cluster process.
+- view: an agreed membership. The *electorate* is the set of voters.
 
 The terms come first among the effects of an event, so the feeder knows of a start before the agent runs (rule 2 of
 docs/decisions/0500-self-fencing-promises.md). With Corosync this module also obtains the renewals, because quorate's
-own heartbeats, which otherwise carry them, are not used.
+own heartbeats, which otherwise carry them, are not used. It does so with *pings*: log entries without content.
 """
 
 from __future__ import annotations
@@ -72,7 +79,8 @@ class FeederLink(ManagerPart):
         self._arbitration = arbitration
         self._executor = executor
         self._settings = settings
-        # As in `FeederTerms`. It is None until this run of the cluster software has sent the feeder any terms.
+        # When services were found that the cluster did not start under the current promise, in BOOTTIME ns; 0 if none
+        # were. It is None until this run of the cluster software has sent the feeder any terms.
         self.found_at: int | None = None
         self.had_quorum = False  # this node has had quorum at least once
         self._terms: FeederTerms | None = None  # the terms that were sent last
@@ -109,6 +117,7 @@ class FeederLink(ManagerPart):
             )
         self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
         owed_promise, requested_promise = cluster.promises.owed, self._own_promise.requested_promise
+        # with `stonith-watchdog-timeout`, a node is reset even if it runs no service
         is_serving = self._has_services or (requested_promise.resets_when_idle and self.had_quorum)
         if self.found_at is None or (
             previous_terms is not None

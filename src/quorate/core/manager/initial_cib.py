@@ -24,13 +24,15 @@ def initial_cib(configuration: ManagerConfiguration) -> Cib:
         ("dc-version", f"quorate-{configuration.version}"),
         # Pacemaker's schema cannot name the embedded engine: "heartbeat" was the name of an old cluster stack.
         ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
-        # An upgraded, imported or restored configuration lacks this option, and so keeps its time for a clean stop.
+        # Only a new cluster gets `failover-time=auto`. An upgraded, imported or restored configuration lacks this
+        # option, so its nodes keep the time for a clean stop before they self-fence.
         (
             "failover-time",
             AUTO,
         ),
     ):
         etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
+    # Only fencing would prevent split brain here, so add `two-nodes-without-defence=refused`.
     if relies_on_fencing(configuration, "stop"):
         options.append(refusal_element()[0])
     nodes = cib.configuration.find("nodes")

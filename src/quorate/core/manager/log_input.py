@@ -107,7 +107,10 @@ class OwnerRecorder(ManagerPart):
             and (cluster.electorate.shares_quorum or cluster.options.policy == "ignore")
         ):
             self._last_owners.record_loads(
-                replica.index, cluster.state, with_won=not replica.members_older_than(entries.WON_KEYS)
+                # the two-node key-value store counts only if all members' releases count it
+                replica.index,
+                cluster.state,
+                with_won=not replica.members_older_than(entries.WON_KEYS),
             )
-            if len(replica.hellos) > 1:
+            if len(replica.hellos) > 1:  # `hellos` has the members of the view
                 self._last_owners.has_earlier_release = bool(replica.members_older_than(entries.PROMISES))

@@ -1,11 +1,20 @@
 """The manager: connects the state machines ("parts") of one node.
 
 The manager does no I/O. A driver (the daemon or the simulator) calls `Manager.handle` with each event and executes the
-effects that it returns. `handle` routes the event to the parts, and then drains an inner queue of the outputs of the
-parts and the replicated log, in order, until it is empty. The effects for the driver keep their order.
+effects that it returns. `handle` routes the event to the parts. The outputs of the parts and of the replicated log go
+into an inner queue, which `handle` then drains in order until it is empty. The effects for the driver keep their order.
 
-This module decides where each output goes, and when the node's situation (members, DC, and the partition's permissions)
-has changed. `router` decides which parts receive an event. The parts decide everything else.
+This module decides where each output goes, and when the node's situation has changed. `router` decides which parts
+receive an event. The parts decide everything else.
+
+Terms:
+- situation: the members, the DC, and the partition's permissions (`rights`).
+- engine: the membership and messaging process, either quorate's own or Corosync.
+- replica: this node's copy of the replicated log.
+- arbiter: a third party that helps to decide quorum.
+- promise: a node's guarantee to self-fence within a known time after it is cut off. The *feeder*, the process that
+  feeds the watchdog, enforces it.
+- report: a message for the node's system log.
 """
 
 from __future__ import annotations
@@ -89,34 +98,38 @@ class Manager:
         self._cluster = cluster = KnownCluster(configuration, ReplicatedState(cib=initial_cib(configuration)))
         self._outputs = outputs = Outputs()
         self.link_facts = LinkFacts(cluster, outputs)
+        # the longest token timeout that a node may still be using
         self.effective_token = EffectiveToken(token_ms)
-        self.attributes = Attributes()
+        self.attributes = Attributes()  # delays updates of transient attributes
         self.executor = Executor(
             node, self._stop_ms, self._outdated_members, self._only_reports_slowness, self._predict_recovery
         )
-        self.hosts = RemoteHosts(
+        self.hosts = RemoteHosts(  # this node's connections to remote nodes
             node, self._epoch, self.executor.allocate_call_id, self.executor.activities, self._predict_recovery
         )
-        self.absent = OfflineRemotePoller(node, self.hosts)
+        self.absent = OfflineRemotePoller(node, self.hosts)  # polls remote nodes that are offline
         self.fencer = Fencer(node, token_ms=token_ms)
         self.controller = Controller(node, grace_ms=configuration.grace_ms, token_ms=token_ms, fencer=self.fencer)
         self.alerts = Alerts(node, _node_ids(configuration))
         self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.last_owners)
         arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts
-        signs = SignsOfLife(cluster, arbitration)
+        signs = SignsOfLife(cluster, arbitration)  # evidence that an absent node is still running
+        # all nodes' promises, and who has recorded them
         self.promise_records = PromiseRecords(cluster, arbitration, self.executor)
         self.settings = AgreedSettings(
             cluster, arbitration, engine_restarts, self.executor, signs, self.promise_records
         )
         self.own_promise = OwnPromise(cluster, self.promise_records, arbitration, self.settings)
         self.feeder_link = FeederLink(cluster, self.own_promise, arbitration, self.executor, self.settings)
+        # when lost nodes have certainly self-fenced
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration)
+        # what the cluster is waiting for, for the status
         self.waiting_for = WaitingFor(cluster, arbitration, engine_restarts, self.fencer, signs)
-        self.safety = Safety(cluster)
-        self.members = Members(cluster)
-        self.updating = Updating(cluster, self.controller)
-        self.losses = Losses(cluster, arbitration)
-        self.restart_facts = RestartFacts(
+        self.safety = Safety(cluster)  # maintains the option `two-nodes-without-defence`
+        self.members = Members(cluster)  # adds missing members to the CIB's `nodes` section
+        self.updating = Updating(cluster, self.controller)  # rolling updates
+        self.losses = Losses(cluster, arbitration)  # the history of node losses
+        self.restart_facts = RestartFacts(  # what the next manager in this boot must know
             cluster,
             outputs,
             executor=self.executor,
@@ -163,9 +176,10 @@ class Manager:
             updating=self.updating,
             link_facts=self.link_facts,
         )
+        # records what each node runs, for a fence race
         self.owner_notes = OwnerRecorder(cluster, self.fencer.last_owners)
         self.option_dates = OptionDates(cluster, outputs)
-        self.no_view = NoView(
+        self.no_view = NoView(  # stops the services if the node has no membership for too long
             cluster, outputs, departure=self.departure, executor=self.executor, settings=self.settings
         )
         self.log_input = LogInput(
@@ -229,6 +243,7 @@ class Manager:
 
         Both must know of a start before the agent runs.
         """
+        # when services were found that the cluster did not start under the current promise
         found_at = self.feeder_link.found_at
         terms = self.feeder_link.terms_effects(effects, now)
         if any(isinstance(effect, fx.StopNode) for effect in effects):
@@ -314,7 +329,12 @@ class Manager:
             nodes=_node_ids(configuration),
         )
         replica = Replication(
-            identity, configuration.electorate, self._cluster.state, event.stored.promised, self._running_keys
+            # `promised` is the highest epoch (membership number) that this node has agreed to take part in
+            identity,
+            configuration.electorate,
+            self._cluster.state,
+            event.stored.promised,
+            self._running_keys,
         )
         replica.file_settings = configuration.file
         replica.is_serving = self._has_services
@@ -425,8 +445,10 @@ class Manager:
         previous = situation = cluster.situation
         if self.settings.refresh():
             self._reconfigure(now)
+        # all nodes are changing their engine, and this node's old one has not exited yet
         awaits_engine = self.settings.awaits_engine
         if self._situation_inputs(awaits_engine) != self._last_situation_inputs:
+            # the other nodes may be running on the other engine, so this node must check there first
             seeks_engine = self.settings.seeks_engine
             enqueue(self.arbitration_inputs.update_facts(now))
             self._last_situation_inputs = self._situation_inputs(awaits_engine)
@@ -439,6 +461,7 @@ class Manager:
                 awaits_engine=awaits_engine,
             )
         if situation == previous:
+            # values that a restarted manager must know
             saved_values = (self.settings.engine_change_until, self.promise_records.served_in)
             self._route(_DRAINED, now)
             if (self.settings.engine_change_until, self.promise_records.served_in) != saved_values:
@@ -471,6 +494,7 @@ class Manager:
     def _write_situation_to_cib(self, situation: ev.Situation) -> None:
         """Write the quorum state and the DC into the CIB, where Pacemaker's tools expect them."""
         root = self._cluster.state.cib.root
+        # an arbiter's answer, for example, is still awaited
         is_undecided = situation.rights.deliberating and not situation.rights.is_disputed
         root.set("have-quorum", "1" if situation.rights.quorate or is_undecided else "0")
         if situation.dc is not None:

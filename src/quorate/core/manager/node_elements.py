@@ -31,6 +31,7 @@ def removal_refusal(state: ReplicatedState, name: str) -> Said:
     record = state.nodes.get(name)
     if name in remote_names(state.cib):
         return say("refusals.is-remote", node=name)
+    # `settled_by` is not None if the node is known to be stopped
     if record is None or not record.id or settled_by(record.presence) is not None:
         return ""
     if is_present(record.presence):
@@ -43,7 +44,10 @@ def _element(id: str, name: str) -> bytes:
 
 
 class Members(Upkeep):
-    """Adds each online member that is missing from the CIB's `nodes` section."""
+    """Adds each online member that is missing from the CIB's `nodes` section.
+
+    The base class calls `_corrections` on the DC whenever something has changed and nothing else is to be done.
+    """
 
     name = "members"
 

@@ -1,9 +1,17 @@
 """Manages this node's promise to self-fence: what the feeder must enforce, what is stated in the log, and when a weaker
 promise may take effect.
 
-A promise says that the node runs no services once `off_ms` have passed since a majority of the votes last answered it.
-The feeder is the process that enforces this with the watchdog. A promise is either stated by the node in the replicated
-log, or assumed from the cluster options, as for earlier releases.
+Terms:
+- promise: the node runs no services once `off_ms` have passed since a majority of the votes last answered it (a
+  *renewal*). An `off_ms` of 0 promises nothing. A promise *covers* another if it is at least as strong.
+- stated, assumed: a promise is either stated by the node in the replicated log, or assumed from the cluster options, as
+  for earlier releases.
+- desired, owed, requested: the desired promise is the one that the options ask for. The owed one binds the node,
+  because others may rely on it. The requested one is the stronger of the two.
+- feeder: the process that enforces the requested promise with the watchdog.
+- recorded: a majority of the votes knows the promise. Nodes record it on disk. An arbiter (a voting third party)
+  records it as a new *lineage*, a version of the cluster's state, which `open_lineage` begins.
+- view: an agreed membership. `log.hellos` has its members.
 
 A stronger promise is enforced and written to disk before it is stated (rule 5). A weaker one is stated first, and takes
 effect only when a majority of the votes has recorded it (rule 6). The rules are in
@@ -61,6 +69,7 @@ class OwnPromise(ManagerPart):
             NOTHING,
         )
         self._statement: entries.PromiseStated | None = None  # the last statement in this view
+        # whether `_statement` was submitted to the log, and whether it was applied
         self._is_sent = self._is_applied = False
         self._serial = 0
         self._retry_at = 0
@@ -104,8 +113,10 @@ class OwnPromise(ManagerPart):
         )
 
     def awaits_others(self, now: int) -> bool:
-        """Return whether a member still needs this node's vote to record a longer promise, before the shutdowns cost it
-        its quorum.
+        """Return whether this node, which is leaving, should stay for another member.
+
+        A member that loses quorum through the shutdowns promises a longer time, so that it can stop cleanly. It needs
+        this node's vote to record that promise.
         """
         cluster = self._cluster
         if not self._records.is_in_use or not cluster.situation.rights.quorate:
@@ -126,8 +137,10 @@ class OwnPromise(ManagerPart):
         return False
 
     def _is_last_before_quorum_loss(self, node: str) -> bool:
-        """Return whether so many other nodes are shut down, or about to be, that the rest has no quorum without `node`,
-        and `node` has none alone.
+        """Return whether the shutdowns of other nodes leave `node` as the last one on which quorum depends.
+
+        That is so if `node` has no quorum alone, and so many other nodes are shut down, or about to be, that the
+        remaining ones have no quorum without `node`.
         """
         electorate = self._cluster.electorate
         if electorate.count((node,)) + electorate.arbiter_votes >= electorate.needed:
@@ -157,7 +170,7 @@ class OwnPromise(ManagerPart):
         ):
             return outputs
         previous_promise = table.owed
-        # If the other nodes know a stated promise that this node does not, it has lost its disk.
+        # If the other nodes know a stated promise that this node does not, this node has lost its disk.
         if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):
             table.owed, table.is_stated = strongest(table.owed, record.promise), True
         elif not table.is_stated:
@@ -192,6 +205,7 @@ class OwnPromise(ManagerPart):
         """Take the next step towards the promise that the options ask for."""
         cluster, table = self._cluster, self._cluster.promises
         desired_value, assumed_value = self._choose_promises(now)
+        # `failover-time=compatible` asks for assumed promises
         is_compatible = cluster.options.failover_time_ms == COMPATIBLE
         if not table.is_stated and (is_compatible or not self._all_know_promises()):
             return []
@@ -264,7 +278,7 @@ class OwnPromise(ManagerPart):
         report = self._cluster.feeder_report
         if report is None or report.requested != self.requested_promise:
             return None
-        if not report.reset_ms and self._cluster.options.stonith_enabled:
+        if not report.reset_ms and self._cluster.options.stonith_enabled:  # no watchdog is armed
             return Promise(reason="unarmed")
         if not report.enforced.off_ms:
             return None

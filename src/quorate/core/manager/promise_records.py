@@ -1,13 +1,18 @@
 """Keeps this node's table of all nodes' self-fencing promises up to date and on disk.
 
-A promise says that a node runs no services once it has been cut off for a set time. It is either stated by the node in
-the replicated log, or assumed from the cluster options. A lineage is an epoch of the log in which the configuration
-could be changed. An arbiter (a tie-breaker that is not a node) records the newest lineage, and refuses its vote to
-partitions with an older one.
+Terms:
+- promise: a node's guarantee that it runs no services once it has been cut off for a set time. The node either states
+  it in the replicated log, or it is assumed from the cluster options.
+- view: one agreed membership. Each view has an epoch, which numbers its section of the log.
+- hello: a member's first message in a view. It carries that member's table.
+- lineage: an epoch of the log in which the configuration could be changed, comparable to a Raft term.
+- arbiter: a tie-breaker that is not a node. It records the newest lineage, and refuses its vote (its "grant") to
+  partitions with an older one.
+- term: a period of quorum (see `PromiseRecords._term`).
 
 This module decides when a promise counts as recorded by a majority of the votes (rule 6), and which lineage is
-presented to the arbiters (rule 7). It also makes a node self-fence that was presumed off while it still runs services
-(rule 9). The rules are in docs/decisions/0500-self-fencing-promises.md.
+presented to the arbiters (rule 7). It also makes this node self-fence if the other nodes presumed it off while it still
+ran services (rule 9). The rules are in docs/decisions/0500-self-fencing-promises.md.
 """
 
 from __future__ import annotations
@@ -55,7 +60,9 @@ class PromiseRecords(ManagerPart):
         # `_term`.
         self.served_in: Term | None = None
         self._saved_table = b""  # the encoded table as it was last saved
-        self._write_key = self._durable_key = 0  # negative, unlike the keys of the log's disk writes
+        # The keys of the latest write of the table, and of the latest write that has reached the disk. They count
+        # downwards from 0, so that they differ from the keys of the log's disk writes.
+        self._write_key = self._durable_key = 0
         self._assumed_cache_key: tuple[object, ...] = ()  # the cache key of `_assume_for_members`
         self._to_release: tuple[str, ...] = ()  # members that should promise nothing under the options
         self._is_merged = False  # the members' tables have been merged in this view
@@ -80,7 +87,7 @@ class PromiseRecords(ManagerPart):
                 self._is_opening = False
             case ev.Saved() if not event.error:
                 self._durable_key = min(self._durable_key, event.key)
-            case ev.Drained() if self.is_in_use:
+            case ev.Drained() if self.is_in_use:  # `Drained`: the manager has handled all queued events
                 return self._update(moment.now)
         return ()
 
@@ -145,6 +152,7 @@ class PromiseRecords(ManagerPart):
         if (
             self._is_opening
             or not replica.is_lineage_due
+            # `PROMISES` is the first version of the log's rules that supports promises
             or replica.members_older_than(PROMISES)
             or self._have_quorum(nodes, now, lineage=-1)
         ):
@@ -178,6 +186,7 @@ class PromiseRecords(ManagerPart):
             cluster.promises = decode_table(stored.promises)
         except msgspec.MsgspecError as error:
             timing = cluster.timing
+            # `owed` is the strongest promise of this node on which another node may still rely
             cluster.promises.owed = Promise(
                 off_ms=timing.shortest_off_ms, has_watchdog=timing.watchdog_ms > 0, grace_ms=timing.grace_ms
             )
@@ -221,6 +230,7 @@ class PromiseRecords(ManagerPart):
                 self._leaving_members.add(entry.node)
             case entries.PromisesStored():
                 self._stored_indexes[entry.node] = entry.index
+            # the DC has declared that the wait for an absent node's promise is over
             case entries.PeerLapsed(cause="lapse"):
                 cluster.promises.expire(entry.node, self._term())
             case entries.FenceResult(confirmed=True) if entry.device in (SELF_FENCING_DEVICE, WATCHDOG):
@@ -229,9 +239,11 @@ class PromiseRecords(ManagerPart):
                 self._assume(entry.node, Promise(reason="left-serving"))
 
     def _term(self) -> Term:
-        """Return the current term: the number of the last majority's epoch, and the token of the arbiter's grant.
+        """Return the current term: the number of the last majority's epoch, and the fencing token of the arbiter's
+        grant.
 
-        A node whose disk has missed the last majority's epoch learns that epoch from the arbiter.
+        The epochs of views with a majority are multiples of `MAJORITY_STEP`. A node whose disk has missed the last
+        majority's epoch learns that epoch from the arbiter.
         """
         return max(
             self._cluster.log.epoch, self._arbitration.recorded_epoch
@@ -270,7 +282,9 @@ class PromiseRecords(ManagerPart):
         return outputs
 
     def _update_still_bound(self, now: int) -> None:
-        """Update `KnownCluster.still_bound`, the members that should promise nothing but have not been released yet."""
+        """Update `KnownCluster.still_bound`. It lists the members that should promise nothing under the current
+        options, but are still bound by an earlier promise.
+        """
         cluster, records = self._cluster, self._cluster.promises.records
         stated_names = (name for name in self._to_release if name in records and not records[name].is_assumed)
         bound_names = tuple(
@@ -317,6 +331,7 @@ class PromiseRecords(ManagerPart):
         return covered_services(self._cluster.state.cib, self._executor.activities())
 
     def _self_fence(self) -> list[Output]:
+        """Return the effects that report the problem and reboot this node, or nothing if it runs no covered service."""
         services = " ".join(self._services())
         if not services:
             return []

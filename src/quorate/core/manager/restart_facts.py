@@ -3,6 +3,12 @@ will need.
 
 There are two sources: the configuration on disk (`restore`), and the "facts" that a previous manager saved during the
 same boot (`RestartFacts`), such as which nodes are lost or fenced and which services may be running here.
+
+Terms:
+- engine: the membership and messaging process. A view is one membership that it reports.
+- promise: a node's guarantee to self-fence within a known time after it is cut off.
+- feeder: the process that feeds the watchdog, and so enforces this node's promise.
+- activity: an action request that shows that a service may be running on this node.
 """
 
 from __future__ import annotations
@@ -69,15 +75,21 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     counts: VotingSettingsByNode = ()  # the nodes' voting settings, as in `Replica.voting_settings_by_node`
     is_outcast: bool = False  # this node's state belongs to another cluster
     token_ms: int = 0  # the effective (longest) token timeout
-    losses: tuple[Loss, ...] = ()
+    losses: tuple[Loss, ...] = ()  # the history of node losses, as in `Losses.history`
     # The nodes that change to another engine, and until when they may be offline (BOOTTIME ns).
     changing: tuple[tuple[str, int], ...] = ()
-    found_at: int | None = None  # this field and the next are as in `FeederLink`
-    had_quorum: bool = False
-    served_in: Term | None = None  # as in `PromiseRecords`
-    exclusive_until: int | None = -1  # as in `Continuity`; -1 if an earlier release saved the facts
-    view: group.View | None = None  # this field and the next are as in `WatchdogWaits`
-    left_at: dict[int, int] = {}
+    # When services were found that the cluster did not start under the current promise. This field and the next are
+    # restored into `FeederLink`.
+    found_at: int | None = None
+    had_quorum: bool = False  # this node has had quorum at least once
+    # the period of quorum since which this node has run services without a break (see `PromiseRecords`)
+    served_in: Term | None = None
+    # The time up to which no other partition can have had quorum (BOOTTIME ns, see `Continuity`). It is -1 if an
+    # earlier release saved the facts.
+    exclusive_until: int | None = -1
+    # the last view; this field and the next are restored into `WatchdogWaits`
+    view: group.View | None = None
+    left_at: dict[int, int] = {}  # by node id: when the node left the view
 
 
 def restore(state: ReplicatedState, stored: ev.StoredState, outputs: Outputs) -> None:
@@ -148,8 +160,10 @@ class RestartFacts(ManagerPart):
         match event:
             case ev.Handled():
                 self._schedule_save(moment.now)
+            # `TakeoverWord` is an operator's decision to allow or forbid the failover from a lost node
             case ev.Applied(entry=entries.TakeoverWord()) | ev.EntryLost(entry=entries.TakeoverWord()):
-                self.save()  # a "no" does not change the situation, so nothing else would save it
+                # a "no" changes neither the membership nor the permissions, so nothing else would save it
+                self.save()
             case ev.Applied(entry=entries.ArbiterGrant()) if self._arbitration_inputs.arbitration.needed_token:
                 self.save()
             case ev.TimerFired():
@@ -200,7 +214,7 @@ class RestartFacts(ManagerPart):
         record.presence, record.boot_id = absent_node.presence, absent_node.boot_id
         record.losses, record.failover_decision = absent_node.losses, absent_node.decision
         record.id = dict(self._cluster.log.identity.nodes).get(name, record.id)
-        # Without a `format_node_state` element, the scheduler would treat the node as never seen and have it fenced.
+        # Without a `node_state` element, the scheduler would treat the node as never seen and have it fenced.
         write_node_state(state, name)
         if absent_node.lost_at is not None:
             self._arbitration_inputs.arbitration.lost_at[name, absent_node.boot_id] = absent_node.lost_at

@@ -1,8 +1,10 @@
-"""Routes events: lists which parts (component state machines) of the manager, a node's main cluster process, receive an
-event, and in which order.
+"""Routes events inside the manager, a node's main cluster process.
 
-Each part declares its own events and timers (`core/parts`), so only the order is decided here. It is the same for all
-events, and the parts' effects follow it. A recording therefore replays exactly only as long as the order is unchanged.
+The manager consists of parts, each a state machine. This module lists which parts receive an event, and in which order.
+Each part declares its own events and timers (`core/parts`), so only the order is decided here.
+
+The order is the same for all events, and the parts' effects follow it. A recording of the manager's events therefore
+replays exactly only as long as the order is unchanged.
 """
 
 from __future__ import annotations

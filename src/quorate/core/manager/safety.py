@@ -4,12 +4,13 @@ Without protection against split brain, exclusive services are not started until
 risk.
 
 If only fencing keeps two partitions apart (`relies_on_fencing`), the configuration carries the cluster option
-`two-nodes-without-defence`. A new cluster starts with the value `refused`. No configuration change removes that, except
-setting it to `accepted`, which is the operator's decision and is never altered (`replication/guard`). The DC adds the
-option when a protection is removed from the settings, and deletes `refused` when there is one again.
+`two-nodes-without-defence`. A new cluster starts with the value `refused`. The only configuration change that removes
+this value is to set it to `accepted`. That is the operator's decision, and the cluster never alters it
+(`replication/guard`). The DC adds the option when a protection is removed from the settings, and deletes `refused` when
+there is a protection again.
 
-The scheduler acts on the option (`scheduler/defence`): while fencing is disabled and the value is `refused`, it starts
-no exclusive service.
+The scheduler acts on the option (`scheduler/constraints/defence`): while fencing is disabled and the value is
+`refused`, it starts no exclusive service.
 """
 
 from __future__ import annotations

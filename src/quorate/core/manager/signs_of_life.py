@@ -27,12 +27,16 @@ ATTRIBUTE = "#signs-of-life"
 # For each kind of sign, the message codes of its description and its remedy. The kinds that say most about the cause
 # come first.
 _MESSAGE_CODES = {
-    "key": ("manager.life-key", "manager.mend-key"),
+    "key": ("manager.life-key", "manager.mend-key"),  # its packets use another cluster key
+    # its packets come from another engine (membership layer)
     "engine": ("manager.life-engine", "manager.mend-engine"),
+    # its packets arrive but cannot be used for another reason
     "packets": ("manager.life-packets", "manager.mend-packets"),
-    "heard": ("manager.life-heard", "manager.mend-heard"),
-    "holds": ("manager.life-holds", "manager.mend-holds"),
+    "heard": ("manager.life-heard", "manager.mend-heard"),  # its heartbeats arrive
+    "holds": ("manager.life-holds", "manager.mend-holds"),  # it holds an arbiter's vote
+    # its machine answers but accepts no heartbeats
     "refuses": ("manager.life-refuses", "manager.mend-refuses"),
+    # its machine answers, but none of its heartbeats arrives
     "answers": ("manager.life-answers", "manager.mend-answers"),
 }
 KINDS = tuple(_MESSAGE_CODES)
@@ -101,8 +105,10 @@ class SignsOfLife:
         cluster software count, because its machine may well be on.
         """
         presence = self._cluster.state.presence(name)
+        # `GRACED`: the node is up, but its manager is gone
         if name not in self._cluster.state.nodes or (is_present(presence) and presence is not Presence.GRACED):
             return None
+        # `settled_by` is None unless the node is known to be stopped
         kinds: Collection[str] = KINDS if settled_by(presence) is None else _CANNOT_JOIN_KINDS
         candidates = (sign for sign in self._all_signs() if sign.node == name and sign.kind in kinds)
         return min(candidates, key=lambda sign: KINDS.index(sign.kind), default=None)
@@ -125,6 +131,7 @@ class SignsOfLife:
             if (
                 arbiter_state.is_voter
                 and arbiter_state.effective_verdict is not None
+                # `HELD`: another node holds the arbiter's vote
                 and arbiter_state.effective_verdict.verdict is Verdict.HELD
                 and arbiter_state.effective_verdict.holder
             ):

@@ -2,6 +2,11 @@
 
 The partition's `rights` are its permissions to keep services, to fence, to change the configuration and to take over
 services. This module also has the timer that wakes the manager when a date rule changes the cluster options.
+
+Terms:
+- engine: the membership and messaging layer. A view is one membership that it reports.
+- arbiter: a tie-breaker that is not a node. Its verdict says whether this partition has its vote.
+- promise: a node's guarantee to self-fence within a known time after it is cut off.
 """
 
 from __future__ import annotations
@@ -80,6 +85,7 @@ def current_situation(
         node=cluster.node,
         dc=replica.dc,
         online=tuple(name for name, presence in presences.items() if presence is Presence.ONLINE),
+        # nodes that are up, but whose manager is gone and within its grace period
         graced=tuple(name for name, presence in presences.items() if presence is Presence.GRACED),
         absent=tuple(
             name for name, presence in presences.items() if not is_present(presence) and name in electorate.names
@@ -89,8 +95,10 @@ def current_situation(
         incarnation=cluster.situation.incarnation,
         exclusive=granted_rights.quorate and not electorate.shares_quorum and granted_rights.policy != "ignore",
         postponed=arbitration_inputs.postponed_nodes(now),
+        # how long this partition waits for each lost node's promise to expire
         lapses=tuple((expiry.node, expiry.wait_ms) for expiry in expiries),
-        lapsed_at=tuple((expiry.node, expiry.at) for expiry in expiries),
+        lapsed_at=tuple((expiry.node, expiry.at) for expiry in expiries),  # when each of those waits ends
+        # lost nodes that do not count as stopped although fencing is disabled, because no wait proves it
         unproven=unproven_nodes,
         presumed_off=watchdog_waits.presumed_off(expiries, unproven_nodes),
         watchdogs=watchdog_waits.watchdog_fenceable_nodes(),

@@ -1,8 +1,12 @@
 """Drives a rolling update (`quorate update`) in the manager: the DC writes each step to the replicated log, and every
 member reports it.
 
-`core/update` computes the steps. This module decides when to ask for the next one, and writes none while a member's
-release is too old to keep it. While no update runs and no node waits for a reboot, it sets no timer and logs no entry.
+The state of the updates (`Updates`) is a property set in the CIB. Its serial increases with each write, and a "run" is
+one rolling update.
+
+`core/update` computes the steps. This module decides when to ask for the next step. It writes none while a member's
+release is too old to store that state. While no update runs and no node waits for a reboot, it sets no timer and logs
+no entry.
 """
 
 from __future__ import annotations
@@ -48,7 +52,7 @@ class Updating(ManagerPart):
 
     EVENTS = (ev.Applied, ev.Committed, ev.Drained)
     TIMERS = (TIMER,)
-    OPTIONAL = "updates"
+    OPTIONAL = "updates"  # the name under which this part can be disabled
 
     def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
         self._cluster = cluster
@@ -59,7 +63,7 @@ class Updating(ManagerPart):
         self._step_since = 0
         # the serial of the state that the last written step succeeds, and when that step was written
         self._last_write = (-1, 0)
-        self._number = 0
+        self._number = 0  # counts the written steps, to make their request ids unique
         # identifies the last reported step; None before the first check
         self._reported_step: tuple[object, ...] | None = None
 
@@ -110,7 +114,7 @@ class Updating(ManagerPart):
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
-            case ev.Drained():
+            case ev.Drained():  # the manager has handled all queued events
                 return self._check(moment.now)
             case ev.Applied(entry=entries.AttributeUpdate(name=name)) if name == RESULT_ATTRIBUTE:
                 self._is_due = True

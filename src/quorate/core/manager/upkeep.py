@@ -30,7 +30,7 @@ class Upkeep(ManagerPart):
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
         self._last_inputs: tuple[object, ...] = ()  # the inputs of the last check
-        self._number = 0
+        self._number = 0  # counts the logged changes, to make their request ids unique
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         cluster, situation = self._cluster, self._cluster.situation

@@ -5,8 +5,16 @@ They go to the system log and to alerts only after they have lasted for `REPORT_
 no alert. The waits themselves are decided by quorum, arbitration, fencing and the controller.
 
 A cluster that starts after a power cut waits for every node (`wait_for_all`), because a node that it has not seen may
-be running services alone. A node that a fence device or an operator has confirmed as off cannot be, so it is not waited
-for (`is_accounted_for`).
+be running services alone. A node that a fence device or an operator has confirmed as off runs no services, so the
+cluster does not wait for it (`is_accounted_for`).
+
+Terms:
+- arbiter: a tie-breaker that is not a node. Its verdict is its answer to a request for its vote.
+- engine: the membership and messaging process.
+- promise: a node's guarantee to self-fence within a known time. The code calls the wait for that time "lapse".
+- sign: a sign of life, that is, evidence that a node outside the cluster is alive.
+
+`say` builds a localized message from its code. The placeholder `look` holds a hint about what to check.
 """
 
 from __future__ import annotations
@@ -110,6 +118,7 @@ def lost_node_wait(
             "manager.alive-lost", node=name, sign=sign.description, services=services, look=hint, remedy=sign.remedy
         )
         return ClusterWait(code="fencing", said=message)
+    # What the lost node held in the key-value store: leader keys (such as Patroni's), and claims from `quorate claim`.
     store_holdings = won.parse_attribute(get_any_attribute(state.cib, name, won.ATTRIBUTE))
     if store_holdings.keys:
         hint = say("manager.primary-by-store", node=name, look=hint)
@@ -167,6 +176,7 @@ def _shorten_reason(reason: Said) -> Said:
 TIMER = "node-standstill"
 REPORT_AFTER_NS = 10 * SECOND  # how long a wait lasts before it is logged and alerted
 SHOWN_MAX = 4  # the most differences between two settings files that a message lists
+# `GRACED`: the node is up, but its manager is gone and within its grace period
 _PRESENT_STATES = (Presence.ONLINE, Presence.JOINING, Presence.GRACED)
 
 
@@ -214,6 +224,7 @@ class WaitingFor(ManagerPart):
         situation = self._cluster.situation
         if situation.synced and situation.rights.is_disputed:
             return (self._differing_files_wait(),)
+        # `deliberating`: a decision is pending, such as an arbiter's
         if not situation.synced or situation.rights.deliberating:
             return ()
         member_waits = member_fencing_waits(self._cluster.state, self._fencer)
@@ -300,7 +311,7 @@ class WaitingFor(ManagerPart):
         """Yield the waits that explain why this partition may not fence."""
         cluster = self._cluster
         rights = cluster.situation.rights
-        reason = dict(rights.why).get("fence", "")
+        reason = dict(rights.why).get("fence", "")  # why this partition may not fence; "" if it may
         if not reason:
             return
         electorate, presences = cluster.electorate, cluster.state.presences
@@ -311,7 +322,7 @@ class WaitingFor(ManagerPart):
         silent_nodes = [name for name in missing_nodes if name not in signs]
         if reason in ("wait-for-all", "votes"):
             for name, sign in signs.items():
-                # the message about the arbiter covers that sign
+                # The sign "holds" means that the node has an arbiter's vote. The message about the arbiter covers that.
                 if reason == "wait-for-all" or sign.kind != "holds":
                     message = say("manager.alive-awaited", node=name, sign=sign.description, remedy=sign.remedy)
                     yield ClusterWait(code="nodes", said=message, stops_all=True)
@@ -367,7 +378,7 @@ class WaitingFor(ManagerPart):
                     stops_all=stops_all,
                 )
                 return
-            if arbiter_state.last.verdict is Verdict.HELD:
+            if arbiter_state.last.verdict is Verdict.HELD:  # another node holds the arbiter's vote
                 holder = arbiter_state.last.holder
                 if arbiter_state.last.detail and (
                     not holder or holder == cluster.node or settled_by(presences.get(holder, Presence.UNSEEN))
@@ -406,7 +417,7 @@ class WaitingFor(ManagerPart):
         """Yield for each lost node the wait that keeps its services from failing over."""
         cluster = self._cluster
         situation = cluster.situation
-        promise_expiries = dict(situation.lapsed_at)
+        promise_expiries = dict(situation.lapsed_at)  # by lost node: when the wait for its promise ends
         is_outvoted = lacks_votes(situation)
         for name, presence in cluster.state.presences.items():
             if presence is not Presence.LOST:
@@ -440,6 +451,7 @@ class WaitingFor(ManagerPart):
                     command=command,
                 )
             elif (
+                # fencing is disabled, but no wait proves that the node has stopped
                 name in situation.unproven
                 and (record := cluster.promises.records.get(name)) is not None
                 and not record.promise.off_ms
@@ -487,6 +499,7 @@ class WaitingFor(ManagerPart):
         joined.
         """
         for name, presence in self._cluster.state.presences.items():
+            # `settled_by` is None unless the node is known to be stopped
             if settled_by(presence) is not None and (sign := self._signs.best_sign(name)) is not None:
                 yield ClusterWait(
                     code="outside",

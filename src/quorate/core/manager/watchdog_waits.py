@@ -1,9 +1,13 @@
 """Computes when each lost node's promise to self-fence expires, so that its services may fail over without a fence
 device.
 
-A promise says that the node runs no services once a set time has passed since it was last renewed, that is, answered by
-a majority of the votes. The wait depends only on the lost node's promise. It counts from the last moment at which a
-member of this partition could have renewed that node (rules 3 and 4 of docs/decisions/0500-self-fencing-promises.md).
+A promise says that the node runs no services once a set time (`off_ms`) has passed since the promise was last renewed.
+It is renewed whenever nodes with a majority of the votes answer the node. The wait depends only on the lost node's
+promise. It counts from the last moment at which a member of this partition could have renewed that promise (rules 3 and
+4 of docs/decisions/0500-self-fencing-promises.md).
+
+A view is the agreed membership. `view.nodes` are the nodes whose engine (the membership process) is in it, and
+`view.members` are those whose manager (the main cluster process) is in it too.
 """
 
 from __future__ import annotations
@@ -97,6 +101,7 @@ class WatchdogWaits(ManagerPart):
         node is off.
         """
         cluster, options = self._cluster, self._cluster.options
+        # `shares_quorum`: two partitions can be quorate at the same time
         if options.stonith_enabled or not cluster.configuration.self_fences or cluster.electorate.shares_quorum:
             return ()
         is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
@@ -114,8 +119,8 @@ class WatchdogWaits(ManagerPart):
         """Return the lost nodes that are presumed off without proof, or None if the nodes of this cluster do not
         self-fence.
 
-        The controller sees a log entry before the situation that follows from it. So it needs an explicit permission;
-        the absence of a ban is not enough.
+        The controller sees a log entry before it sees the `Situation` that follows from the entry. So it needs this
+        explicit list of the nodes that it may presume off. It is not enough that a node is missing from `unproven`.
         """
         cluster = self._cluster
         if not cluster.configuration.self_fences:

@@ -1,11 +1,16 @@
 """Computes the outcome of a membership round as a pure function, from the states of all members to the new view.
 
-A round is one attempt to agree on a view (a member list). A block is a numbered unit of the total message order, and a
-run is one incarnation of a node's engine.
+Terms:
+- view: an agreed member list. A round is one attempt to agree on a view.
+- block: a numbered unit of the total message order.
+- run: one incarnation of a node's engine (the membership and messaging process).
+- submission: a sender's numbered request to have a block ordered.
+- mark: a high-water mark, the highest submission of a run that has been ordered.
+- cut: the highest number up to which the members that come from one old view together hold every block.
+- section: the part of the outcome that concerns one old view (`ViewCut`).
 
-For each old view that members come from, this module determines the *cut* (the highest number up to which those members
-together hold every block), which member can supply which blocks, and which members go through the change together. It
-also merges the high-water marks ("marks") of submissions and chooses the protocol version.
+For each old view that members come from, this module determines the cut, which member can supply which blocks, and
+which members go through the change together. It also merges the marks and chooses the protocol version.
 
 A member installs the new view only after it has delivered its old view exactly up to the cut. Two members that move
 from the same view to the same next view have therefore delivered the same messages, and a submission that any member
@@ -101,6 +106,9 @@ def _raise_mark(marks: Marks, node: int, run: int, mark: int, changed_in: int) -
 
 
 def _section(view: ViewKey, cut: int, group: Mapping[int, StatePacket]) -> ViewCut:
+    """Return the section for one old view: its cut, the blocks that each member can supply, and the members whose
+    manager process stays the same through the change.
+    """
     sources = tuple(
         (node, state.received, tuple(entry[0] for entry in state.out_of_order_blocks if entry[0] <= cut))
         for node, state in group.items()

@@ -3,6 +3,14 @@
 It is derived from the settings that the cluster has agreed on. Every duration in the protocol is derived from
 `token_ms`, the failure detection timeout (as with Corosync's token), so that one number scales both detection speed and
 stability.
+
+Terms:
+- view: an agreed member list. To form one, a node sends a proposal, and then an install packet with the result. Members
+  fetch the blocks that they lack.
+- block: a numbered unit of the total message order. Messages are split into blocks.
+- submission: a sender's request to have a block ordered.
+- manager: the node's main cluster process, which sends its messages through the engine.
+- changeover: the transition from old to new settings while the engine runs (messaging/changeover.py).
 """
 
 from __future__ import annotations
@@ -20,7 +28,7 @@ from quorate.model.settings.options import SETTABLE_KEY_NAMES
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000
 NODES_MAX = 32
-LARGE_BYTES = 7800  # including headers, this fits into wire.PACKET_BYTES_MAX
+LARGE_BYTES = 7800  # the payload of a large block; including headers, it fits into wire.PACKET_BYTES_MAX
 
 
 class LinkKind(Enum):
@@ -42,17 +50,20 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     number: int  # 0..255; identifies the link in packet headers and is the same on all its nodes
     kind: LinkKind
     peers: tuple[tuple[NodeId, str], ...]  # the nodes reachable on the link, each with the address to display
-    # limit for ordinary sealed datagrams; adapters must still carry single packets up to wire.PACKET_BYTES_MAX
+    # The size limit of an ordinary datagram after encryption. The code that sends on the link must still carry single
+    # packets up to wire.PACKET_BYTES_MAX.
     mtu_bytes: int = 1400
     bytes_per_second: int = 0  # 0 means that sending is not paced
     # this node's end, in the driver's notation; if it changes, the link counts as a different link
+    # this node's end of the link (address or device, and parameters) as text; if it changes, the link counts as a
+    # different link
     local_endpoint: str = msgspec.field(default="", name="own")
     # a settings change is in progress, and the new settings lack this link (see changeover.py)
     is_leaving: bool = False
 
     @property
     def method(self) -> int:
-        """The number that identifies this link's kind in heartbeats."""
+        """The number that stands for this link's `kind` in heartbeats. The wire format calls a kind a "method"."""
         return wire.METHODS.index(self.kind.value) + 1
 
     @property
@@ -62,9 +73,9 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     def recipients(self, peers: tuple[NodeId, ...], packet: wire.Packet) -> tuple[NodeId, ...]:
         """Return the nodes to which a packet meant for `peers` may be sent.
 
-        If one datagram reaches all nodes on the link, packets that are harmless to the other nodes go to all of them.
-        Those are packets that name their view or contain only the sender's own state. A proposal, in contrast, would be
-        refused by nodes that are not in it.
+        On a multicast or broadcast link, one datagram reaches all nodes. A packet then goes to all of them if it is
+        harmless to those outside `peers`. That is true of a packet that carries the id of the view it belongs to, or
+        only the sender's own state. A proposal, in contrast, would be refused by nodes that are not in it.
         """
         is_shared = self.kind in (LinkKind.MULTICAST, LinkKind.BROADCAST)
         if is_shared and len(peers) > 1 and isinstance(packet, (wire.Heartbeat, wire.Ordered, wire.OrderProgress)):
@@ -75,17 +86,19 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     """The engine's configuration: the `agreed` settings, with their `nodes` and `links` as seen from this node.
 
-    All durations are derived in nanoseconds. The defaults were measured with a token of 1000 ms. Messages are split
-    into blocks, which are the units of the total order. Both windows are limits in bytes: the size of that many
-    ordinary blocks.
+    All durations are derived in nanoseconds. The defaults were measured with a token of 1000 ms.
+
+    `window_blocks` and `submit_window_blocks` are flow control windows. Both are enforced in bytes, as the number of
+    blocks times `fragment_bytes`.
 
     `fragment_large_bytes` is 0 if any nodes are connected by a slow line, because that line would be silent for too
     long while it carries a large block.
 
-    Twice `queue_bytes` is accepted before a submission is refused, because messages that the manager sent before it
-    read the latest `FlowControl` must not be lost.
+    The engine tells the manager in `FlowControl` events how much of `queue_bytes` is free. The manager may have sent
+    more messages before it reads the latest event, and those must not be lost. So the engine accepts twice
+    `queue_bytes` before it refuses a submission.
 
-    `pace_ms` and `leaving` are used while the settings change (see changeover.py).
+    `pace_ms` and `leaving` are used only during a changeover.
     """
 
     agreed: Agreed
@@ -99,12 +112,13 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     fragment_large_bytes: int = LARGE_BYTES
     fragment_slow_bytes: int = 200  # payload of one block if a member is reachable only over slow links
     queue_bytes: int = 32 * 1024 * 1024  # queue space offered to the manager
-    queue_slow_bytes: int = 4096
+    queue_slow_bytes: int = 4096  # the same if a member is reachable only over slow links
     # oldest and newest supported protocol version
     protocol_versions: tuple[int, int] = msgspec.field(
         default=(wire.VERSION_OLDEST, wire.VERSION_NEWEST), name="speaks"
     )
-    # the shortest token that any node uses, which sets the heartbeat rate; 0 means `shortest_ms`
+    # The timeout from which the heartbeat rate is derived: the shortest token that any node uses. 0 means that this
+    # node's own `shortest_ms` applies.
     pace_ms: int = 0
     leaving: tuple[NodeId, ...] = ()  # the `nodes` that the new settings no longer contain
 
@@ -131,7 +145,9 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def essentials(self) -> tuple[object, ...]:
-        """The settings that all nodes must switch together. Changing any of them needs a changeover."""
+        """The settings that all nodes must switch together, as a tuple for comparison. Changing any of them needs a
+        changeover.
+        """
         return self.nodes, self.links, *(getattr(self.agreed, name) for name in SETTABLE_KEY_NAMES)
 
     @property
@@ -170,11 +186,12 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def shortest_ms(self) -> int:
-        """The shortest silence after which a node may be declared lost."""
+        """The shortest failure detection timeout: the shortest silence after which a node may be declared lost."""
         return self.token_min_ms or self.token_ms
 
     @property
     def pace_ns(self) -> int:
+        """The timeout from which the heartbeat intervals are derived (see `pace_ms`)."""
         return (self.pace_ms or self.shortest_ms) * MILLISECOND
 
     @property
@@ -199,20 +216,23 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def hold_ns(self) -> int:
-        """How long a membership change is delayed so that further changes can join it, unless all remaining nodes
-        already agree.
+        """The hold-down time: how long a membership change is delayed, so that further changes can be handled with it.
+        There is no delay if all remaining nodes already agree.
         """
         return self.token_ns * 15 // 100
 
     @property
     def retry_ns(self) -> int:
-        """The retransmission interval for proposals, installs and fetches."""
+        """The retransmission interval for the packets that form a view: proposals, installs, and fetches of missing
+        blocks.
+        """
         return self.token_ns // 40
 
     @property
     def resend_ns(self) -> int:
-        """The interval for resending submissions, and for probing the highest ordered number, when there is no
-        progress.
+        """The retransmission interval when message ordering makes no progress.
+
+        At this interval, submissions are sent again, and the number of the highest ordered block is probed.
         """
         return self.token_ns // 50
 
@@ -251,7 +271,9 @@ _SERIAL_MTU = 320
 
 
 class NotForThisNode(ValueError):
-    """Raised for settings that this node cannot adopt while it is running. The message is one sentence."""
+    """Raised for settings that this node cannot adopt while it is running, because they omit the node or rename the
+    cluster. The message is one sentence.
+    """
 
 
 def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:

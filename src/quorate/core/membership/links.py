@@ -75,11 +75,13 @@ class PeerLink(msgspec.Struct):
     is_heard_by_peer: bool = msgspec.field(
         default=False, name="heard_there"
     )  # the peer reports that it hears us on this link
+    # the start of the period in which the link is suspected of working in one direction only
     one_way_since: int = 0
     received: int = 0  # packets received
     lost: int = 0  # heartbeats that were lost
-    beat_number: int = 0
-    large_lost: int = 0  # consecutive large beats that were lost while all others arrived
+    beat_number: int = 0  # the sequence number of the peer's last beat on this link
+    # consecutive large beats (padded to a full packet) that were lost while all others arrived
+    large_lost: int = 0
     peer_loses_large_beats: bool = msgspec.field(
         default=False, name="loses_large_there"
     )  # the peer misses large beats on this link, perhaps ours
@@ -87,9 +89,10 @@ class PeerLink(msgspec.Struct):
     peer_timestamp: int = msgspec.field(
         default=0, name="stamp"
     )  # the peer's timestamp in its last beat, echoed to measure the round-trip time
-    peer_timestamp_at: int = msgspec.field(default=0, name="stamp_at")
+    peer_timestamp_at: int = msgspec.field(default=0, name="stamp_at")  # when that beat arrived
     rtt_us: int | None = None
-    steadiness: AdaptiveTimeout | None = None  # set while the link is up, if the token adapts
+    # the link's adaptive timeout; set while the link is up, if the token adapts
+    steadiness: AdaptiveTimeout | None = None
 
 
 class Peer(msgspec.Struct):
@@ -114,8 +117,8 @@ class FailureDetector:
         self.peers: dict[NodeId, Peer] = {}
         self.heard_peers: tuple[NodeId, ...] = ()
         self.version = 0
-        self.check_timeouts_after = 0
-        self.awake_since = 0
+        self.check_timeouts_after = 0  # no timeout is checked before this time
+        self.awake_since = 0  # when this node's last stall ended
         self._no_carrier_since: dict[str, int] = {}  # links whose local NIC has no carrier
         self.adopt(configuration)
 

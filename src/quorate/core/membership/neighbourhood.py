@@ -42,7 +42,8 @@ class Neighbourhood:
         # like `_direct_reports`, but also with the peers that were lost less than a token ago
         self._reporters: dict[int, _PeerReport] = {}
         self._shunned: dict[int, int] = {}  # by node: the time until which it is shunned
-        self._set_aside: set[int] = set()  # a subset of the shunned nodes; used only for membership tests
+        # the shunned nodes that have resumed from a pause (see `set_aside`); never iterated over
+        self._set_aside: set[int] = set()
         self._cache_key: object = None
         self._cached_members: tuple[int, ...] = (own_id,)
         self.version = 0
@@ -62,6 +63,7 @@ class Neighbourhood:
         """Record a peer's beat, and return whether the peer's report about itself has changed."""
         previous = self._reporters.get(peer)
         if previous is None or not _has_same_own_state(previous.beat, beat):
+            # `FLAG_REFORM`: the peer is resuming from a pause
             connectivity = Connectivity(frozenset(beat.hears), beat.view, bool(beat.flags & FLAG_REFORM), beat.since)
         else:
             connectivity = previous.connectivity
@@ -225,16 +227,28 @@ def _has_same_relayed_reports(previous: Heartbeat, beat: Heartbeat) -> bool:
     )
 
 
-# Member selection. The members of a view must all hear each other in both directions, so they form a clique. The code
-# below uses every node's report to choose the one group that this node should be in. Nodes with the same information
-# make the same choice: the best clique, then the best among the remaining nodes, and so on. Votes and permissions are
-# decided in core/quorum. Cliques are compared by these criteria, in order: the most incumbents (members of one current
-# view), provided that they are a majority of all configured nodes and are not resuming from a pause; the largest size;
-# the fewest nodes that are resuming from a pause; the most incumbents; the longest-standing members; the lowest IDs. An
-# existing majority therefore stays together. A node that joins, even repeatedly, and is not heard by all its members
-# has to wait and displaces none of them. A partition without a majority may lose a member to a larger one, because it
-# could do nothing anyway. Bound: the search for each clique takes at most STEPS_MAX steps (nodes that all hear each
-# other need one step each). After that, the best clique found so far is used.
+# Member selection.
+#
+# The members of a view must all hear each other in both directions, so they form a clique. The code below uses every
+# node's report to choose the one group that this node should be in. Nodes with the same information make the same
+# choice: the best clique, then the best among the remaining nodes, and so on. Votes and permissions are decided in
+# core/quorum.
+#
+# Cliques are compared by these criteria, in order:
+# 1. the most incumbents (members of one current view), provided that they are a majority of all configured nodes and
+# are not resuming from a pause;
+# 2. the largest size;
+# 3. the fewest nodes that are resuming from a pause;
+# 4. the most incumbents;
+# 5. the longest-standing members;
+# 6. the lowest IDs.
+#
+# An existing majority therefore stays together. If a joining node is not heard by all members of that majority, it has
+# to wait and displaces none of them, however often it tries. A partition without a majority may lose a member to a
+# larger one, because it could do nothing anyway.
+#
+# The search for each clique takes at most STEPS_MAX steps (nodes that all hear each other need one step each). After
+# that, the best clique found so far is used.
 
 STEPS_MAX = 2048
 NEWCOMER = 1 << 63  # the `since` of a node without a view; later than any view counter

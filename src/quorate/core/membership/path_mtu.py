@@ -18,8 +18,10 @@ import msgspec
 # heartbeat, and only shows that the peer replies.
 SMALLER_SIZES = (1200, 900, 548, 256, 96)
 DATAGRAM_BYTES_MIN = 256  # no packet is split into smaller parts
-ANSWERS_TO_LOWER = 3  # an error costs a little throughput until the next rounds correct it
-ANSWERS_TO_CONFIRM = 12  # an error would raise a false alarm for the administrator
+# replies needed to lower the size; a wrong decision only costs a little throughput until the next rounds correct it
+ANSWERS_TO_LOWER = 3
+# replies needed to report the size; a wrong decision would raise a false alarm for the administrator
+ANSWERS_TO_CONFIRM = 12
 ROUNDS_MAX = 30
 
 

@@ -1,11 +1,21 @@
 """The embedded group communication engine, `heartbeat`, as one state machine without I/O for each node.
 
-This module dispatches each event to the engine's parts (failure detector, neighbourhood, view changes, ordered
-delivery). It also builds the heartbeats (beats), detects stalls of this process, and reports the status.
-model/engine/group.py defines the contract with the manager above, and interface.py the duties of the driver below.
+The engine does the job of Corosync: membership and totally ordered messages. Its client is the manager, the node's main
+cluster process. The driver is the program that runs the engine and does its I/O. model/engine/group.py defines the
+contract with the manager, and interface.py the duties of the driver.
 
-A view is an agreed member list, the token is the failure detection timeout, and a run is one incarnation of an engine.
-A diagnosis is a report of a network problem for the log and the manager.
+This module dispatches each event to the engine's parts (failure detector, neighbourhood, view changes, ordered
+delivery). It also builds the heartbeats, detects stalls of this process, and reports the status.
+
+Terms:
+- beat: a heartbeat packet. A large beat is padded to a full packet, to test the path's MTU.
+- view: an agreed member list. Its coordinator is the node that numbers the messages.
+- token: the failure detection timeout.
+- run: one incarnation of an engine.
+- neighbourhood: the record of which node hears which.
+- epoch: the version number of the cluster-wide settings.
+- changeover: the period in which both the old and the new settings are in use.
+- diagnosis: a report of a network problem for the log and the manager.
 
 Source of the design: view-synchronous group communication with a coordinator that numbers the messages of each view
 (extended virtual synchrony). docs/engine.md describes it.
@@ -77,6 +87,7 @@ class HeartbeatEngine:
             configuration, self.detector, self._neighbourhood, self._delivery, self._outbox
         )
         self._probes = mtu_probes.MtuProbes(configuration, self.detector, self._outbox)
+        # the evidence that peers still hear this node, which renews its promise to self-fence
         self.renewals = HeartbeatRenewals(self._delivery)
         self._started = False
         self._stopped = False
@@ -88,15 +99,19 @@ class HeartbeatEngine:
         self._needs_view_check = False
         self._announced_view = wire.NO_KEY
         self._reported_wait_ns = 0
+        # when each diagnosis was last reported, by (code, peer, link)
         self._diagnosed_at: dict[tuple[str, NodeId | None, str | None], int] = {}
         self._send_faults = 0
+        # by peer: since when its packets have had an unsupported protocol version
         self._unreadable_since: dict[NodeId, int] = {}
         # when each kind of refused packet was first and last seen
         self._refusal_times: dict[tuple[str, NodeId | None, str | None], tuple[int, int]] = {}
 
     @property
     def is_settled(self) -> bool:
-        """Whether only the newest settings are in use, so that the driver may close what only the old ones needed."""
+        """Whether only the newest settings are in use, so that the driver may close the links that only the old ones
+        needed.
+        """
         return self._changeover.is_over
 
     @property
@@ -136,6 +151,7 @@ class HeartbeatEngine:
         elif not self._needs_extra_beat:
             return
         elif now < self._last_beats_at + self.configuration.extra_beat_gap_ns:
+            # the timer for a delayed extra beat
             self._outbox.set_timer("news", self._last_beats_at + self.configuration.extra_beat_gap_ns)
             return
         self._send_beats(now)
@@ -302,7 +318,9 @@ class HeartbeatEngine:
             rows=rows,
             echoes=self._echoes(link, now),
             received=delivery.log.received,
+            # the highest message block number that the coordinator has assigned
             top=sequencer.top if sequencer else 0,
+            # the highest block number that all members have received
             stable=sequencer.stable if sequencer else 0,
             since=delivery.since,
             matching_since=tuple(ages) if any(ages) else (),
@@ -328,9 +346,10 @@ class HeartbeatEngine:
         delivery = self._delivery
         return (
             (wire.FLAG_STARTING if delivery.view is None else 0)
+            # this node asks for a new view even if the members stay the same
             | (wire.FLAG_REFORM if self._view_changes.wants_reform else 0)
             | (wire.FLAG_SLOW_LINKS if delivery.is_narrow else 0)
-            | (wire.FLAG_FROZEN if delivery.frozen else 0)
+            | (wire.FLAG_FROZEN if delivery.frozen else 0)  # this node is in the middle of a view change
         )
 
     def _echoes(self, link: LinkConfiguration, now: int) -> tuple[tuple[int, int, int], ...]:
@@ -637,6 +656,7 @@ class HeartbeatEngine:
             for name, link in peer.links.items():
                 if (remaining_ns := self.detector.remaining_probation_ns(link, now)) > limit:
                     fields = {"times": str(link.flaps), "seconds": str(-(-remaining_ns // SECOND))}
+                    # the link is heard again, but is still on probation
                     self._diagnose("proving", node, name, fields, now)
                 if link.up and link.large_lost >= LARGE_BEATS_LOST_LIMIT:
                     self._diagnose("large-lost", node, name, {"bytes": str(link.link.mtu_bytes)}, now)

@@ -22,13 +22,14 @@ from quorate.core.engine import ToManager as ToManager
 from quorate.model.engine import wire
 from quorate.model.ids import NodeId
 
-# The driver creates the events below, and passes the current time `now` with each. Its duties are these. (1) It passes
-# a packet on only after the header check, the source check, the seal (authenticated encryption) and `replay.Gatekeeper`
-# have accepted it. Challenge and ChallengeAnswer packets do not reach the engine, except for the answers to its MTU
-# probes. (2) It does not decode an authentic packet in an unsupported protocol version, but reports the problem
-# "version" with the header's `version` and `oldest`. It answers a challenge in the version of that challenge. (3) It
-# drains the sockets before it fires timers, so that timeouts are checked only after all received packets. (4) It fires
-# each timer once, at or after its time. Setting a timer again moves it.
+# The driver creates the events below, and passes the current time `now` with each. It has four duties:
+# 1. It passes a packet on only after the header check, the source check, the seal (authenticated encryption) and
+# `replay.Gatekeeper` have accepted it. Challenge and ChallengeAnswer packets do not reach the engine, except for the
+# answers to the engine's MTU probes.
+# 2. It does not decode an authentic packet in an unsupported protocol version, but reports the problem "version" with
+# the header's `version` and `oldest`. It answers a challenge in the version of that challenge.
+# 3. It drains the sockets before it fires timers, so that timeouts are checked only after all received packets.
+# 4. It fires each timer once, at or after its time. Setting a timer again moves it.
 
 
 class Started(msgspec.Struct, frozen=True, kw_only=True):
@@ -125,11 +126,13 @@ class SendPacket(msgspec.Struct, frozen=True):
 
 
 class StoreCounter(msgspec.Struct, frozen=True):
-    """Store this number durably. The view counters of all later runs must be higher.
+    """Store this number durably. The view counters (which number the memberships) of all later runs must be higher.
 
-    The following effects wait for the write only if `is_used` is true, which means that a view depends on the stored
-    value. The effect occurs about once in a thousand views, and after each start of a node, whose counter then begins
-    above all earlier ones.
+    If `is_used` is true, a view depends on the stored value, and the effects after this one must wait for the write.
+    Otherwise they do not wait.
+
+    This effect occurs about once in a thousand views. It also occurs after each start of a node, because the counter
+    then begins above all earlier ones.
     """
 
     value: int

@@ -1,11 +1,13 @@
 """The data structures behind the total order of messages in one view (agreed member list).
 
 `OrderedDelivery` uses them in the engine, the node's messaging layer. The messages come from the manager, the node's
-cluster manager process, which labels each with a token so that it can match the outcome.
+cluster manager process. A message that the manager has handed over is a *submission*. The manager labels each with a
+token (a number) so that it can match the outcome.
 
-Messages are packed or split into blocks, and the view's coordinator gives each block one number. A block is *stable*
-once all members have received it, and *bulk* if it has low priority. `OrderLog` holds a member's numbered blocks,
-`Sequencer` assigns the numbers on the coordinator, and `SubmissionQueue` holds the messages that wait to be ordered.
+Messages are packed or split into blocks, and the view's coordinator gives each block one number. Before that, a block
+has only a *stream number*, its position among its sender's blocks in this view. A block is *stable* once all members
+have received it, and *bulk* if it has low priority. `OrderLog` holds a member's numbered blocks, `Sequencer` assigns
+the numbers on the coordinator, and `SubmissionQueue` holds the messages that wait to be ordered.
 
 This module decides the numbering, which blocks are missing or stable, and which sender is next. It does not decide when
 a view begins and ends (core/membership), or what delivery involves (`OrderedDelivery`).
@@ -239,8 +241,8 @@ class SubmissionQueue:
     def begin_view(self, high_water_mark: int) -> list[int]:
         """Requeue all undelivered submissions for a new view, and return the tokens of those that are lost.
 
-        A submission is lost if its number is at most `high_water_mark`, which is merged from the states of all members,
-        because some member may have delivered it.
+        `high_water_mark` is the highest submission of this node that any member has seen ordered. A submission up to
+        that number is reported as lost and not sent again, because some member may have delivered it.
         """
         self._waiting.extendleft(reversed(self._sent))
         self._sent.clear()

@@ -1,22 +1,27 @@
 """Totally ordered delivery of messages across successive views, and the record of which managers take part.
 
-This is part of the engine, the node's messaging layer. Its client is the manager, the node's cluster manager process. A
-view is an agreed member list, and a round is one attempt to agree on the next view. This module decides what is sent,
-numbered, delivered and reported to the local manager within a view, how a view is closed (`freeze`, `state_packet`),
-and how the next one is installed (`prepare`, `complete`). core/messaging/rounds.py decides who is in a view and when it
-changes.
+This is part of the engine, the node's messaging layer. Its client is the manager, the node's cluster manager process.
 
-Messages are packed or split into blocks. The view's coordinator numbers the blocks (order.Sequencer) and multicasts
-them, and each member delivers them in that order as soon as there is no gap. A block is *stable* once all members have
-received it. A member sends its own blocks to the coordinator in a separate stream for each view, and resends them until
-it sees them in the order. Nothing waits for a timer unless a packet was lost.
+Terms:
+- view: an agreed member list. A round is one attempt to agree on the next view, and ends with an `Install` packet.
+- submission: a message that the manager has handed to the engine. The manager labels it with a number, its `token`.
+- token timeout: the failure detection timeout. Constants that end in `_TOKENS` are multiples of it.
+- block: the unit of the total order. Messages are packed or split into blocks. A block is *stable* once all members
+  have received it.
+- cut: the last block number of the old view, as given in the `Install` packet.
+- narrow: a view is narrow while its traffic has to use a slow link, such as a serial line.
+- run: one incarnation of a node's engine.
+- mark: the number of the last delivered submission of one run.
 
-Between `freeze` and `complete`, nothing is delivered, numbered or accepted, except the blocks up to the *cut*: the last
-number of the old view, as given in the `Install` packet.
+This module decides what is sent, numbered, delivered and reported to the local manager within a view, how a view is
+closed (`freeze`, `state_packet`), and how the next one is installed (`prepare`, `complete`). core/messaging/rounds.py
+decides who is in a view and when it changes.
 
-A view is *narrow* while its traffic has to use a slow link, such as a serial line. A run is one incarnation of a node's
-engine. A mark is the number of the last delivered submission of one run. Constants that end in `_TOKENS` are multiples
-of the token timeout.
+The view's coordinator numbers the blocks (order.Sequencer) and multicasts them, and each member delivers them in that
+order as soon as there is no gap. A member sends its own blocks to the coordinator in a separate stream for each view,
+and resends them until it sees them in the order. Nothing waits for a timer unless a packet was lost.
+
+Between `freeze` and `complete`, nothing is delivered, numbered or accepted, except the blocks up to the cut.
 """
 
 from __future__ import annotations
@@ -94,19 +99,21 @@ class OrderedDelivery:
         self.since = 0  # the counter of the view in which this node joined its current fellow members
         self.renewers: set[int] = (
             set()
-            # peers that have shared every view with this node since it last had a manager; used only for membership tests
+            # The peers whose heartbeats may renew this node's self-fencing promise (renewals.py): those that have
+            # shared every view with this node since it last had a manager. The set is never iterated over.
         )
         self.frozen = True
         self.is_narrow = False
         # the `Install` packet that `prepare` has accepted and `complete` has not applied yet
         self.pending: wire.Install | None = None
         self._fetch_attempt = 0
-        self._acked = 0
+        self._acked = 0  # the highest block number that this member has acknowledged
         self._ack_wanted = False
         self._last_requested_gap = -1  # the value of `log.received` when missing blocks were last requested
         self._lost_at: int | None = None  # when one of our blocks last had to be resent
         self._resend_interval_ns = configuration.resend_ns
         self._progress_at_last_resend = (0, 0)
+        # the free queue space in bytes that was last reported to the manager
         self._reported_room: int | None = None
         self._accepted_since_report = 0
         self._stalled: dict[
@@ -141,8 +148,10 @@ class OrderedDelivery:
         return self._configuration.fragment_slow_bytes if self.is_narrow else self._configuration.fragment_bytes
 
     def _large_bytes(self, now: int) -> int:
-        """Return the block size for large messages, or 0 to use the ordinary size. A large block is lost if any of its
-        frames is.
+        """Return the block size for large messages, or 0 to use the ordinary size.
+
+        A large block spans several network frames and is lost if any of them is lost. So large blocks are avoided for a
+        while after a loss.
         """
         is_clean = self._lost_at is None or now >= self._lost_at + CLEAN_TOKENS * self._configuration.token_ns
         is_allowed = self.log.version >= wire.LARGE_BLOCKS_SINCE and is_clean and not self.is_narrow
@@ -306,6 +315,7 @@ class OrderedDelivery:
         if section is not None:
             self._deliver(section.cut)
         self.pending = None
+        # the members whose manager moves from the old view to the new one together with this node's
         transitional: tuple[int, ...] = ()
         if section is not None and self._me in section.transitional:
             transitional = section.transitional
@@ -344,8 +354,8 @@ class OrderedDelivery:
         self._reconcile_manager()
 
     def _reconcile_manager(self) -> None:
-        """Queue a leave or a join if the local manager has changed since this node answered the proposal, which is what
-        the `Install` reflects.
+        """Queue a leave or a join if the local manager has changed since this node answered the proposal. The `Install`
+        names the manager as it was at that time.
         """
         assert self.view is not None
         agreed_manager = self.view.managers.get(self._me, 0)

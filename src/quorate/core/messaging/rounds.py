@@ -4,23 +4,23 @@ view is installed.
 Each change is one round. The candidate, which is the node with the lowest ID among the desired members, proposes the
 view. Each member freezes its current view and replies with its state. From all states, the candidate computes the
 `Install` packet (conclusion.py). Each member then delivers the old view's messages up to the agreed last one (the cut)
-and installs the new view.
+and installs the new view. A "run" is one incarnation of a node's engine (its messaging layer).
 
-* A member answers only rounds that are not lower than the one that it has promised, as in Paxos. It installs only the
-  round that it promised last, because the state that it sent in a later round must stay true.
+* By answering a proposal, a member promises to ignore lower rounds, as in Paxos. It installs only the round that it
+promised last, because the state that it sent in that round must stay true.
 * A member answers only if it hears every proposed member itself. All nodes in a view therefore hear each other in both
-  directions.
+directions.
 * A change is delayed by `hold_ns` so that further changes can join it, unless all remaining nodes report that they hear
-  exactly each other.
-* A member that does not answer within `answer_timeout_ns` is left out of the next round, and so is a candidate that does not
-  propose within `proposer_timeout_ns`. Both are shunned (excluded) only temporarily. If several candidates in a row fail to
-  propose, they are shunned together. Otherwise a node that none of them can reach would wait for the first again as
-  soon as it had given up on the last.
-* While the configured set of nodes is changing, no view is proposed or accepted that lacks a former member that is
-  still heard, because that member may not know the new nodes yet.
+exactly each other.
+* A member that does not answer within `answer_timeout_ns` is left out of the next round, and so is a candidate that
+does not propose within `proposer_timeout_ns`. Both are shunned (excluded) only temporarily. If several candidates in a
+row fail to propose, they are shunned together. Otherwise a node that none of them can reach would wait for the first
+candidate again as soon as it had given up on the last.
+* While the configured set of nodes is changing, no view may drop a former member that is still heard, because that
+member may not know the new nodes yet.
 * After this node was paused, it asks for a new round and takes no part in earlier ones. For a while, it also proposes
-  and accepts no view that lacks a former member that it still hears. That member may have dropped it for good reason,
-  and will readmit it.
+and accepts no view that drops a former member that it still hears. That member may have dropped this node for good
+reason, and will readmit it.
 """
 
 from __future__ import annotations
@@ -91,14 +91,16 @@ class ViewChanges:
         self._announcement: Announcement | None = None
         self._desired_members: tuple[int, ...] = ()
         self._desired_since = 0
-        self._waiting_since = 0
+        self._waiting_since = 0  # since when this node has waited for the candidate's proposal
         self._next_proposal_at = 0
         self._skip_hold = False  # propose without waiting for `hold_ns`
+        # after a pause: until this time, no member that is still heard may be dropped
         self._paused_until = 0
-        self._together_until = 0
+        self._together_until = 0  # the same while the configured nodes change (see `stay_together`)
         # the round that was promised before a pause; its packets that waited in the sockets are obsolete
         self._obsolete_round = wire.NO_KEY
         self.wants_reform = False  # this node asks for a new round even if the members are unchanged
+        # by member: since when it has been out of step (see `_is_out_of_step`)
         self._out_of_step_since: dict[int, int] = {}
         # candidates that have failed to propose since the last view; used only for membership tests
         self._idle_candidates: set[int] = set()
@@ -242,8 +244,8 @@ class ViewChanges:
     def _is_ahead(self, node: NodeId) -> bool:
         """Return whether a node has newer settings than this one.
 
-        Such a node does not drop any member in favour of a node with older settings, but sends it the new ones first.
-        That takes longer, and is no reason for this node to form a view alone.
+        A node with newer settings does not drop any member in favour of a node with older settings. It first sends that
+        node the new settings. This delays its proposal, but is no reason for this node to form a view alone.
         """
         peer = self._detector.peers.get(node)
         return peer is not None and bool(peer.token_ms) and peer.epoch > self._configuration.epoch

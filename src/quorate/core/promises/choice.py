@@ -43,19 +43,20 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def fresh_ms(self) -> int:
-        """How long a renewal counts as fresh. With Corosync, renewals come from the managers, which are less punctual
-        than heartbeats.
+        """How long a renewal counts as fresh. With Corosync, renewals come from the managers (the nodes' main cluster
+        processes), which are less punctual than heartbeats.
         """
         return max(FRESH_MS_MIN, FRESH_TOKENS * self.token_ms) * (2 if self.engine == "corosync" else 1)
 
     def fresh_ms_under(self, owed: Promise) -> int:
-        """Return how long a renewal is fresh while the node is bound by the promise `owed`, which may date from a
-        shorter token timeout.
+        """Return how long a renewal is fresh while the node is bound by the promise `owed`. That promise may have been
+        made when the token timeout was shorter.
         """
         return max(FRESH_MS_MIN, owed.off_ms - WATCHDOG_MS) if 0 < owed.off_ms < self.shortest_off_ms else self.fresh_ms
 
     @property
     def drift_ppm(self) -> int:
+        """The largest clock drift to allow for, in parts per million."""
         return max([DRIFT_PPM, *(arbiter.drift_ppm for arbiter in self.arbiters)])
 
     @property
@@ -67,6 +68,7 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def shortest_off_ms(self) -> int:
+        """The shortest `off_ms` that a node can promise."""
         return self.fresh_ms + WATCHDOG_MS_MIN
 
     @property
@@ -101,6 +103,7 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str
     if reason := no_promise_reason(cib, options, timing, node):
         return Promise(reason=reason)
     if isinstance(options.failover_time_ms, int):
+        # `GRANT_MS`: a standby node asks an arbiter for its grant this much later than the active node
         off_ms = off_ms_within(options.failover_time_ms - timing.token_ms - GRANT_MS, timing.drift_ppm)
         reason = "failover-time"
     elif _fences_by_watchdog(options, timing):
@@ -117,8 +120,8 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str
 def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
     """Return the promise of a node that the others need for quorum, because some nodes were shut down.
 
-    No service can fail over from such a node anyway, and the next shutdown costs it its quorum. It should then stop its
-    services instead of being reset.
+    No service can fail over from such a node anyway. The next shutdown of another node costs this node its quorum, and
+    it should then have time to stop its services instead of being reset.
     """
     usual_promise = desired_promise(cib, options, timing, node)
     if not usual_promise.off_ms or (usual_promise.resets_when_idle and not _is_in_maintenance(cib, options, node)):
@@ -135,8 +138,11 @@ def assumed_promise(
 ) -> Promise:
     """Return the promise that is assumed for a node that has not stated one.
 
-    Releases without promises keep to this time, and wait for it. Such a node has to notice that it is cut off, wait for
-    its arbiter, and stop its services. If its manager hangs, the watchdog resets it.
+    A node with a release that has no promises is off within this time, and waits the same time for other nodes. It has
+    to notice that it is cut off, wait for its arbiter, and stop its services. If its manager hangs, the watchdog resets
+    it.
+
+    `is_unarmed` says that the node's watchdog could not be armed.
     """
     if is_unarmed:
         timing = msgspec.structs.replace(timing, watchdog_ms=0)

@@ -2,8 +2,9 @@
 service may start.
 
 A node promises that its services are off within `off_ms` after its last renewal, which is the last time that a majority
-confirmed it. It *owes* a promise while other nodes may still rely on it. The feeder enforces the promise by ceasing to
-feed the watchdog, or by self-fencing.
+confirmed it. It *owes* a promise while other nodes may still rely on it. The feeder is a process that enforces the
+promise by ceasing to feed the watchdog, or by self-fencing. It gets its instructions (the *terms*) from the manager,
+the node's main cluster process. A *grant* is the vote of an arbiter (an external tie-breaker).
 
 The daemon and the simulator both use this module. It implements rules 1, 2 and 5 of
 docs/decisions/0500-self-fencing-promises.md, and the first half of rule 9. `choice` decides which promise a node makes.
@@ -39,8 +40,8 @@ def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
     """Return the latest time since which a majority of every electorate (set of voters) has answered, or 0 if there is
     none.
 
-    Heartbeats count only until the grace period of an absent manager is over, because the other nodes then regard this
-    node as lost.
+    If this node's manager is absent, heartbeats count only until the manager's grace period is over. The other nodes
+    then regard this node as lost.
     """
     limit = renewals.manager_at + terms.requested.grace_ms * MILLISECOND
     answered_at = {peer: min(at, limit) for peer, at in renewals.peers}
@@ -65,6 +66,7 @@ def _majority_since(rule: VoteRule, answered_at: Mapping[int, int]) -> int:
         has_tie_breaker = has_tie_breaker or 0 != node == rule.tie_breaker
         if (
             total_votes >= rule.needed
+            # `blocking` node votes are enough too, because they leave the other nodes without quorum
             or 0 < rule.blocking <= node_votes
             or (has_tie_breaker and 2 * node_votes >= expected_votes)
         ):
@@ -73,10 +75,12 @@ def _majority_since(rule: VoteRule, answered_at: Mapping[int, int]) -> int:
 
 
 def watchdog_timeout_ms(promise: Promise, fresh_ms: int, configured_ms: int, expiries: int = 1) -> int:
-    """Return the timeout to give the watchdog: the longest that fits the promise, in whole seconds, and at most the configured one.
+    """Return the timeout to give the watchdog: the longest that fits the promise, in whole seconds, and at most the
+    configured one.
 
-    `expiries` is how often the device must expire before it resets the node. Such a device gets no timeout below `WATCHDOG_MS` for that
-    reason alone; the promise becomes longer instead."""
+    `expiries` is how often the device must expire before it resets the node. The timeout is divided by that number, but
+    the division never takes it below `WATCHDOG_MS`. The promise becomes longer instead.
+    """
     if not promise.off_ms:
         return configured_ms
     room_ms = promise.off_ms - fresh_ms
@@ -120,9 +124,11 @@ class Enforcer:
         )
 
     def enforce(self, promise: Promise, reset_ms: int, problem: str = "", *, is_pending: bool = False) -> None:
-        """Enforce the promise as far as the watchdog allows. `reset_ms` and `problem` are as in `FeederReport`.
+        """Enforce the promise as far as the watchdog allows.
 
-        `is_pending` means that the watchdog has not been tried yet. The request then stays unanswered.
+        `reset_ms` is the time from the last feed until the watchdog has reset the node, or 0 if no watchdog is armed.
+        `problem` says why the configured watchdog is not armed. `is_pending` means that the watchdog has not been tried
+        yet. The manager's request then stays unanswered.
         """
         terms = self._terms
         assert terms is not None

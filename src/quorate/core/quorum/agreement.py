@@ -96,6 +96,7 @@ def incoming_arbiters(agreed: Agreed) -> tuple[Arbiter, ...]:
         for arbiter in agreed.arbiters
         if arbiter.weight and not any(arbiter.is_equivalent(other) for other in former.arbiters)
     ]
+    # `COMING` is the name suffix of an arbiter that the change adds
     return tuple(msgspec.structs.replace(arbiter, name=arbiter.name + COMING) for arbiter in new_arbiters)
 
 

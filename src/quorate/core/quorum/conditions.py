@@ -1,11 +1,13 @@
-"""The conditions for failover, each of which is a fencing *method*.
+"""The conditions for failover: how an absent node comes to be known as stopped. Each way is a fencing *method*.
 
 This module decides whether the resources that an absent node may have run are certain to be stopped. It does not decide
 which partition may act (quorum), how a condition is brought about (fencing), or what is started afterwards (scheduler).
 
 An absent node is known to be stopped (*settled*) by exactly one method. Anything else, and silence in particular, means
-"unknown", and unknown never counts as "stopped". Arbiters (external tie-breakers) appear in this table as methods of
-their own.
+"unknown", and unknown never counts as "stopped". Where an arbiter (an external tie-breaker) settles a node, that counts
+as a method too.
+
+The manager is a node's main cluster process.
 """
 
 from __future__ import annotations
@@ -30,9 +32,9 @@ class Presence(enum.Enum):
 class Method(enum.Enum):
     """How an absent node came to be known as stopped."""
 
-    POWER = "power"
-    CLEAN = "clean"
-    LAPSE = "lapse"
+    POWER = "power"  # a fence device or the operator confirmed that it is off
+    CLEAN = "clean"  # it shut down cleanly
+    LAPSE = "lapse"  # it is presumed off, by configuration or because its lease expired
 
 
 _METHODS = {Presence.DOWN: Method.POWER, Presence.LEFT: Method.CLEAN, Presence.LAPSED: Method.LAPSE}

@@ -1,12 +1,14 @@
 """Compares the nodes' quorate.toml files while the cluster has not agreed on shared settings yet.
 
-Each node then counts votes by its own file. Two nodes that differ in cluster name, nodes, votes, quorum options or
-arbiters (external tie-breakers) may each find a majority, so together they get no permission that depends on one. Links
-and timeouts grant no permission and may differ. A node that has met such a node remembers it and informs every node
-that it meets, because the other node may be acting on its own count until it returns with a matching file or is off.
+Each node then counts votes by its own file. If two files differ in cluster name, nodes, votes, quorum options or
+arbiters (external tie-breakers), each of the two nodes may find a majority. So a partition that contains both gets no
+permission that depends on a majority. Links and timeouts grant no permission and may differ.
+
+A node that has met a node with a differing file remembers that, and informs every node that it meets later. The
+differing node may be acting on its own count until it returns with a matching file or is off.
 
 This module decides whether the files differ. Each node's settings come from its hello, the message that nodes exchange
-when the membership changes. Released versions send only a digest there, and are not compared.
+when the membership changes. Earlier releases send only a digest there, and are not compared.
 """
 
 from __future__ import annotations
@@ -42,7 +44,7 @@ def collect_voting_settings(hellos: Mapping[str, Hello]) -> VotingSettingsByNode
             {
                 pair
                 for name, hello in hellos.items()
-                for pair in hello.counts
+                for pair in hello.counts  # `counts` holds the `VotingSettingsByNode` that the sender knows
                 if pair[0] == name or pair[0] not in hellos
             }
         )

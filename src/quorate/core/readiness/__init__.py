@@ -52,23 +52,24 @@ _EQUALITY_RULES: Mapping[str, _Rule] = {
     "locale": _Rule("drill.no-locale"),
     "host": _Rule("drill.no-host", "drill.other-host"),
     "unit": _Rule("drill.no-unit", "drill.unit-masked"),
-    "card": _Rule("drill.no-card", "drill.card-down"),
+    "card": _Rule("drill.no-card", "drill.card-down"),  # a network interface
+    # this kind and the next two describe the interface that serves an address
     "network-of": _Rule("drill.no-network", "drill.other-network", "warning"),
     "link-of": _Rule("", "drill.link-down"),
     "mtu-of": _Rule("", "drill.mtu", "warning"),
-    "setting": _Rule("", "drill.setting", "warning"),
+    "setting": _Rule("", "drill.setting", "warning"),  # a kernel setting
     "limits": _Rule("", "drill.limits", "warning"),
-    "way-out": _Rule("drill.no-way-out"),
+    "way-out": _Rule("drill.no-way-out"),  # a default route
 }
 # Facts that are reported only when something is wrong. If the reference reports the same, it is not a problem of this
 # node.
 _DEFECT_RULES: Mapping[str, tuple[str, Severity]] = {
-    "damaged": ("drill.damaged", "error"),
-    "unfinished": ("drill.unfinished", "error"),
+    "damaged": ("drill.damaged", "error"),  # a file differs from what its package installed
+    "unfinished": ("drill.unfinished", "error"),  # a package is only partly installed
     "library": ("drill.no-library", "error"),
-    "made": ("drill.no-folder", "error"),
+    "made": ("drill.no-folder", "error"),  # a directory that the service needs is missing
     "secret": ("drill.no-secret", "error"),
-    "mounted": ("drill.mounted", "error"),
+    "mounted": ("drill.mounted", "error"),  # a file system is mounted outside the cluster
 }
 
 

@@ -1,6 +1,9 @@
 """Readiness checks that need their own rule: paths, file contents, packages, user IDs, ports, certificates and the
 output of test commands.
 
+A readiness check finds out whether a node could start a service. Each node reports facts, and each `Fact` has a kind,
+the name of the thing that it describes, and a value ("" if the thing is absent).
+
 Each check takes the facts about one service on one node and on the reference node, where the service is known to work.
 It yields a severity and a localized message for each problem.
 """
@@ -51,6 +54,7 @@ class ComparedService(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def _format_named_by(fact: Fact) -> Said:
+    """Return the part of a message that names the parameter or file which refers to the thing, or ""."""
     return (
         say("drill.named-by", by=fact.referenced_by) if fact.referenced_by and fact.referenced_by != fact.name else ""
     )
@@ -75,6 +79,7 @@ def _check_paths(pair: ComparedService) -> Problems:
                 say("drill.other-kind", path=fact.name, kind=node_value, other=fact.value, reference=pair.reference),
             )
             continue
+        # a "from" fact names the package that a path comes from
         package = pair.facts_on_reference.get(("from", fact.name))
         is_package_missing = package is not None and bool(pair.packages) and package.value not in pair.packages
         if is_package_missing or any(fact.name.startswith(parent + "/") for parent in missing_paths):
@@ -175,6 +180,7 @@ def _check_accounts(pair: ComparedService) -> Problems:
     """Report differences in users and groups. Numeric IDs matter only if files move with the service, because the files
     keep their IDs.
     """
+    # an "on-disk" fact names a disk whose files move with the service
     shared_disks = [fact.name for fact in pair.reference_facts("on-disk")]
     for kind, code in (("user-number", "drill.user-number"), ("group-number", "drill.group-number")):
         for fact in pair.reference_facts(kind) if shared_disks else ():
@@ -209,8 +215,10 @@ def _check_ports(pair: ComparedService) -> Problems:
     """Report ports that the service listens on at the reference node and that are already in use here."""
     if pair.is_active:
         return
+    # a "taken" fact is a port in use; its value is the listening program
     used_ports = {fact.name: fact.value for fact in pair.node_facts("taken")}
     reported_ports = set()
+    # a "serves" fact is a port on which the service itself listens
     for fact in pair.reference_facts("serves"):
         protocol, address, port = fact.name.split(" ")
         for name, program in used_ports.items():
@@ -286,7 +294,7 @@ def _check_common_defects(pair: ComparedService) -> Problems:
         yield "error", say("drill.in-fstab", name=fact.name)
     for fact in pair.node_facts("account-ended"):
         yield "error", say("drill.account-ended", name=fact.name)
-    for fact in pair.node_facts("at-boot"):
+    for fact in pair.node_facts("at-boot"):  # the service is enabled at boot
         yield "warning", say("drill.at-boot", name=fact.name)
 
 
@@ -298,6 +306,7 @@ _DISK_SPACE_CODES: Mapping[str, str] = {
 
 
 def check_disk_space(pair: ComparedService) -> Problems:
+    # a "room" fact is a directory that cannot be written to; its value says why
     for fact in pair.node_facts("room"):
         reference_fact = pair.facts_on_reference.get(("room", fact.name))
         if (
@@ -315,10 +324,10 @@ def _check_agent_and_tests(pair: ComparedService) -> Problems:
     for (kind, name), fact in pair.facts.items():
         if kind == "agent" and not fact.value:
             yield "error", say("drill.no-agent", name=name)
-    for fact in pair.node_facts("test-says"):
+    for fact in pair.node_facts("test-says"):  # the result of the service's own test command
         if fact.value != "0":
             yield "error", say("drill.test-fails", command=fact.name, text=_format_reason(fact.value))
-    for fact in pair.node_facts("agent-says"):
+    for fact in pair.node_facts("agent-says"):  # the result of the agent's validation
         reference_fact = pair.facts_on_reference.get(("agent-says", fact.name))
         if fact.value != "0" and (
             reference_fact is None or reference_fact.value.split(" ")[0] != fact.value.split(" ")[0]
@@ -327,6 +336,7 @@ def _check_agent_and_tests(pair: ComparedService) -> Problems:
 
 
 def _format_reason(value: str) -> Said:
+    """Return why a test failed. `value` is "late" if it did not finish in time, or else its exit code and output."""
     if value == "late":
         return say("drill.no-end")
     code, _, text = value.partition(" ")

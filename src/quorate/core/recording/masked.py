@@ -1,10 +1,12 @@
-"""Removes the secrets from a recording (a manager's checkpoint and the events that follow it), so that it still replays
-exactly.
+"""Removes the secrets from a recording, so that it still replays exactly.
 
-Replacing the values is not enough. Nodes compare digests of the configuration, and a manager that receives a digest
-other than its own behaves differently. Two managers are therefore replayed side by side, one with the secrets and one
-without. Their messages differ only in digests, and those digests are replaced in all later events. The recorded digests
-of effects are those of the manager without secrets.
+A recording consists of a checkpoint (the saved state of a manager, a node's main cluster process) and the events that
+the manager handled afterwards. Each event has a digest of the effects that it caused.
+
+Replacing the secret values is not enough. Nodes compare digests of the configuration, and a manager that receives a
+digest other than its own behaves differently. Two managers are therefore replayed side by side, one with the secrets
+and one without. Their messages differ only in digests, and those digests are replaced in all later events. The recorded
+digests of effects are those of the manager without secrets.
 
 The caller defines what is secret (`Masks`).
 """
@@ -206,7 +208,8 @@ def mask_recording(
 def _mask_recording(
     manager: Manager, start: bytes, recorded: Sequence[RecordedEvent], masker: _Masker
 ) -> tuple[bytes, list[RecordedEvent]] | None:
-    has_retired = any(map(is_retired, recorded))  # These events cannot be checked for secrets, so they are dropped.
+    # Retired events (of a kind that this release no longer has) cannot be checked for secrets, so they are dropped.
+    has_retired = any(map(is_retired, recorded))
     recorded = [recorded_event for recorded_event in recorded if not is_retired(recorded_event)]
     events = [
         original if replacement is None else replacement

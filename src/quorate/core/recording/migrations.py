@@ -1,7 +1,8 @@
 """Migrates the manager state that an earlier release recorded to the classes of this release.
 
-Classes are identified by their tags (`tags`). A part is one of the manager's state machines. After changing a recorded
-class, do the following:
+A recording holds the saved state of a manager (a node's main cluster process), so that its events can be replayed. In
+it, each class is identified by a tag, a fixed name from the module `tags`. A part is one of the manager's state
+machines. After changing a recorded class, do the following:
 
 | Change | What to do |
 |---|---|
@@ -23,8 +24,9 @@ from typing import Any
 
 from quorate.core.manager import Manager
 
-# The tags of classes, events and methods that no longer exist. A replay skips such an event. Such a value is left out of the list, set,
-# dict, attribute or field that held it. A tuple that held it, or a struct that has no default for the field, is left out with it.
+# The tags of classes, events and methods that no longer exist. A replay skips a retired event. A value of a retired
+# class is left out of the list, set, dict, attribute or field that held it. If a tuple held it, or a struct field
+# without a default, the whole tuple or struct is left out too.
 RETIRED: set[str] = {"had-quorum", "self-fence"}
 
 # Attributes and fields that no longer exist, by the tag of their class. Their values are dropped.
@@ -39,7 +41,8 @@ REMOVED: dict[str, tuple[str, ...]] = {
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED: dict[str, dict[str, Callable[[Any, Manager], object]]] = {}
 
-# The former and the present name of attributes and fields, by the tag of their class. `part.name` moves an attribute into that part.
+# Renamed attributes and fields, by the tag of their class, as {former name: present name}. The former names only have
+# to match old recordings. A present name of the form `part.name` moves the attribute into that part.
 RENAMED: dict[str, dict[str, str]] = {
     "absence": {
         "_gained_at": "_fence_permitted_at", "_out": "_effects", "_patience_set": "_deadtime_timer_at",

@@ -1,18 +1,22 @@
-"""The cluster's end of the connections to remote and guest nodes. The cluster node that holds a connection is its
-"host".
+"""The cluster's end of the connections to remote and guest nodes.
+
+Terms:
+- host: the cluster node that holds a connection.
+- manager: the host's main cluster process, of which this module is a part.
+- call: one attempt to connect.
+- session: an established connection to the remote daemon, `quorate remote`.
+- log: the cluster's replicated log, which carries the requests for actions and their results.
 
 A connection is a resource (`ocf:pacemaker:remote`) without an agent program: `run` executes its actions inside the
-manager. A "call" is one attempt to connect, and a "session" is an established connection to the remote daemon, `quorate
-remote`.
+manager.
 
 This module decides when to reconnect, when a remote node counts as lost, and what result an action gets whose outcome
-is unknown. It also ensures that each entry of the replicated log reaches the remote node once, and each result comes
-back once. The scheduler handles the consequences of a loss: the node is fenced before any of its resources starts
-elsewhere.
+is unknown. It also ensures that each log entry reaches the remote node once, and each result comes back once. The
+scheduler handles the consequences of a loss: the node is fenced before any of its resources starts elsewhere.
 
-A lost connection is retried for `RECONNECT_GRACE_NS` before the loss is reported, so nothing moves when `quorate
-remote` or a network switch restarts. In the meantime its resources are not started elsewhere, because the status still
-shows the connection as up.
+A lost connection is retried for `RECONNECT_GRACE_NS` before the loss is reported, so nothing moves when
+`quorate remote` or a network switch restarts. In the meantime the remote node's resources are not started elsewhere,
+because the status still shows the connection as up.
 """
 
 from __future__ import annotations
@@ -47,7 +51,7 @@ RESUBMIT_NS = 200 * MILLISECOND  # The delay before entries that the log had no 
 # node sends them again in the next session.
 RESULTS_MAX = 1_000
 MARGIN_MS = 500  # An action returns its result this long before its timeout.
-_NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3
+_NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3  # OCF exit codes
 _SHUTDOWN_REQUEST_PREFIX = "remote:"  # Begins the request id with which a remote node asks to be drained.
 
 HostOutput = Union[fx.Effect, ev.AgentExited]
@@ -96,14 +100,16 @@ class RemoteConnection(msgspec.Struct, kw_only=True):
 
 
 class RemoteHosts(ManagerPart):
-    """The part of the manager that holds this node's connections to remote nodes. `run` and `kill` execute their
-    actions.
+    """The part of the manager that holds this node's connections to remote nodes. `run` and `kill` execute the actions
+    of the connection resources.
 
-    `epoch` returns the epoch (generation number) of the replicated log.
-
-    `allocate_call_id` returns the call id for the next operation on this node.
-
-    `activities` returns what this node may be running; at startup, what the previous manager of this boot was running.
+    The constructor takes these functions:
+    - `epoch` returns the epoch (generation number) of the replicated log. It is sent to remote nodes as `token`, so
+      that they can refuse an outdated host.
+    - `allocate_call_id` returns the call id for the next operation on this node.
+    - `activities` returns what this node may be running; at startup, what the previous manager of this boot was
+      running.
+    - `predict_recovery` returns how the cluster would recover from a failure of a recurring monitor.
     """
 
     EVENTS = (
@@ -299,7 +305,12 @@ class RemoteHosts(ManagerPart):
             is_bundled = bundles.NODE in connection.request.meta
             self._outputs.append(
                 fx.CallRemote(
-                    node=connection.name, call=connection.call, address=server, port=port, is_of_machine=is_bundled
+                    # `is_of_machine`: the address may be the name of the node on which the container runs
+                    node=connection.name,
+                    call=connection.call,
+                    address=server,
+                    port=port,
+                    is_of_machine=is_bundled,
                 )
             )
         else:
@@ -456,6 +467,7 @@ class RemoteHosts(ManagerPart):
         for request in list(connection.open_entries.values()):
             if isinstance(request, entries.ActionRequest):
                 reason = say("reasons.daemon-anew", node=connection.name)
+                # `RC_REFUSED` is Pacemaker's "direct nack": the operation counts as not executed
                 self._log_result(self._make_result(request, now, rc=RC_REFUSED, status=ERROR, reason=reason))
         connection.open_entries.clear()
         self._log_result(self._unsolicited_result(connection, now, operation="monitor", rc=0, output=greeting.boot_id))
@@ -515,6 +527,7 @@ class RemoteHosts(ManagerPart):
             return
         del connection.open_entries[result.key]
         if (
+            # `LEAVES_MONITORS` lists the operations that leave recurring monitors running
             result.operation not in entries.LEAVES_MONITORS
         ):  # The operation has cancelled the resource's earlier recurring monitors.
             for key, request in list(connection.open_entries.items()):

@@ -25,7 +25,8 @@ from quorate.model.cib.recovery import read_recovery
 from quorate.model.messages import remote
 from quorate.model.untrusted import decode_msgpack
 
-STOP_MS = 60_000  # The timeout of stops that no transition graph requested; there are none here.
+# The executor's timeout for stops that no transition graph requested. A remote node never makes such stops.
+STOP_MS = 60_000
 NO_SESSION = remote.Allowed(token=0, keep=False, take_over=False, why="no cluster node is connected")
 
 
@@ -74,8 +75,8 @@ class RemoteNode:
         self._token = 0  # The highest token (log epoch of the host) of any session.
         # Results not known to be in the log, by transition key.
         self._unacknowledged: dict[str, entries.ActionResult] = {}
-        # Unacknowledged results that carry an event, keyed by the same result without it. A host of an earlier release
-        # acknowledges them in that form.
+        # Unacknowledged results whose `event` field is set, keyed by the same result without that field. A host of an
+        # earlier release acknowledges them without it.
         self._with_event: dict[entries.ActionResult, entries.ActionResult] = {}
         self._saved_activity_changes = 0  # The executor's change counter when the activities were last saved.
 

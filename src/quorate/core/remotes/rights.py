@@ -3,17 +3,18 @@
 Such a node may change its own attributes, report its own results, and make the requests that resource agents need
 there.
 
-The member that holds the connection decides, based on the node whose key opened it. User names that the remote node
-supplies only count within those limits, because its root can claim to be any user. A change is tried on a copy of the
-CIB before it is logged, and is accepted or refused as a whole. If the connection has the meta attribute
-`remote-trusted`, the machine may make every request in `ALLOWED_REQUESTS`, and its root is equal to root on a member.
+The cluster member that holds the connection decides. It identifies the remote node by the key with which the connection
+was opened. A user name that the remote node supplies cannot widen the node's rights, because root on that machine can
+claim to be any user. A change is tried on a copy of the CIB before it is logged, and is accepted or refused as a whole.
+If the connection has the meta attribute `remote-trusted`, the machine may make every request in `OPEN`, and its root is
+equal to root on a member.
 
 Agents also write attributes of other nodes: galera chooses the bootstrap node, and pgsql marks nodes with stale data.
-So a remote node may write the attributes of a service that it runs on all nodes. Their names begin with the service's
-name, as is the convention in resource-agents.
+So if a remote node runs a service, it may write that service's attributes on any node. Their names begin with the
+service's name, as is the convention in resource-agents.
 
 A permitted request has no side effects on other nodes (`confine_request`): its request ids have their own namespace,
-and neither its delays nor `--private` apply to their attributes.
+and neither its delays nor `--private` apply to the attributes of other nodes.
 
 A remote node's statements about itself are trusted only within limits. It cannot turn itself into another kind of node,
 and it never receives what it does not need: the parameters of fence devices, and the secrets of services that the
@@ -101,11 +102,12 @@ READS = (
     protocol.StatusQuery,
     protocol.AttributeQuery,
     protocol.FenceDevices,
-    protocol.Fate,
+    protocol.Fate,  # asks for the outcome of an earlier request
     protocol.WaitIdle,
 )
 WRITES = (protocol.CibChange, protocol.AttributeSet, protocol.ClearHistory, protocol.ResourceFail)
-# What a trusted node may request. Only it may request `Metadata`, for which a member runs the agent.
+# Everything that a trusted node may request. Only a trusted node may request `Metadata`, for which a member runs the
+# agent.
 OPEN = (*READS, *WRITES, protocol.Metadata)
 # Hides the parameters of things that no remote node runs: the passwords of fence devices and mail servers.
 _MEMBERS_ONLY_RULES = tuple(
@@ -177,7 +179,8 @@ def confine_request(
     """Return the request of an untrusted remote node, stripped of anything that would affect other nodes.
 
     `delayed_count` is the number of its attribute updates that are already delayed. `has_own_privacy` says that all
-    members support the version `MEMBERS_PRIVACY` of the log's rules.
+    members support the version `MEMBERS_PRIVACY` of the log's rules. Without that, the node may use `--private` only
+    for the attributes that quorate itself sets.
     """
     if isinstance(request, protocol.AttributeSet):
         is_own = request.node == node
@@ -355,8 +358,11 @@ def _is_own_change(cib: Cib, node: str, request: protocol.CibChange) -> bool:
 
 
 def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
-    """Return whether a new id is one that commands would derive from another object, such as `nodes-1-standby` or `web-meta_attributes`.
-    Ids are unique, so the change that needs it would be refused."""
+    """Return whether the change adds an id that a command would generate for another object, such as `nodes-1-standby`
+    or `web-meta_attributes`.
+
+    Ids are unique, so that command's change would later be refused.
+    """
     existing_ids = {
         element.get("id", "") for element in before.configuration.iter(etree.Element) if element.tag != "node"
     }

@@ -5,12 +5,21 @@ each entry, including refusals. It does not decide when an entry is committed (`
 it (controller, executor, fencing).
 
 Nothing here may raise an exception for bad content in an entry. A refusal is an outcome like any other, because every
-member must reach the same one. The outcome of a client's request is kept as its "fate", so a repeated request gets the
-same answer.
+member must reach the same one.
 
-A view is an agreed membership, and a lineage is a stretch of the log, comparable to a Raft term. A node's presence is
-its status, such as online or lost. An arbiter is an external tie-breaker, and a promise is a node's guarantee to
-self-fence within a set time.
+Terms:
+- fate: the stored outcome of a client's request, so that a repeated request gets the same answer.
+- view: an agreed membership.
+- lineage: a stretch of the log, comparable to a Raft term.
+- manager: a node's main cluster process.
+- presence: a node's status, such as online or lost. `GRACED` means that only its manager is gone, `LAPSED` that it is
+  presumed off, and `HOLDING` that it left with resources still running.
+- arbiter: an external tie-breaker. Its vote is called a grant.
+- promise: a node's guarantee to self-fence within a set time.
+- owed notices: clone notifications that have not been delivered yet (`notices`).
+
+The rules of the log have version numbers, which are constants in `entries`. A test such as
+`rules.version >= entries.PROMISES` enables a newer behaviour only if the software of all members supports it.
 """
 
 from __future__ import annotations
@@ -134,17 +143,18 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> App
             return _apply_fence_request(state, entry_for_rules(rules.version, entry))
         case entries.FenceResult():
             return _apply_fence_result(state, fence_result_for_rules(rules.version, entry), rules)
-        case entries.ManagerLapsed():
+        case entries.ManagerLapsed():  # the grace period of a node's absent manager has expired
             return _apply_manager_lapsed(state, entry)
-        case entries.PeerLapsed():
+        case entries.PeerLapsed():  # an absent node is presumed off, without a fence device
             return _apply_peer_lapsed(state, entry)
         case entries.ArbiterGrant():
+            # `unsettles` lists absent nodes that may have held the grant since they were known to be stopped
             for name in entry.unsettles if rules.version >= entries.PROMISES else ():
                 mark_lost_again(state, name)
             return Applied()  # not stored: each node's arbitration times the grant by its own clock
         case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
             return Applied()  # each node keeps its own table of promises; `entry_log` opens the lineage
-        case entries.TakeoverWord():
+        case entries.TakeoverWord():  # an operator's decision about the failover from a lost node
             return _apply_failover_decision(state, entry)
         case entries.ShutdownAsked():
             _bump_if_changed(state, status.set_attribute(state.cib, entry.node, "shutdown", str(entry.at)))
@@ -153,7 +163,7 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> App
             return _apply_shutdown_done(state, entry)
         case entries.IdleAsked():
             return Applied()
-        case entries.Noted():
+        case entries.Noted():  # an outcome that all nodes must know, but that changes nothing else
             state.remember_fate(entry.request, entry.rc, entry.message)
             return Applied(rc=entry.rc, message=entry.message)
         case _:
@@ -308,6 +318,7 @@ def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules:
     """
     if entry.interval_ms:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
+    # `LEAVES_MONITORS` lists the operations that leave recurring monitors running
     elif entry.operation not in entries.LEAVES_MONITORS:
         _remove_monitors(state, entry.node, entry.resource)
         if rules.version >= entries.TRUE_HISTORIES:
@@ -573,12 +584,12 @@ def _apply_failover_decision(state: ReplicatedState, entry: entries.TakeoverWord
         rc, message = UNSAFE, say("refusals.left-serving", node=node)
     elif record.boot_id != entry.boot_id:
         rc, message = UNSAFE, say("refusals.booted-look", node=node)
-    elif entry.loss not in (0, record.losses):
+    elif entry.loss not in (0, record.losses):  # the decision refers to an earlier loss of this node
         rc, message = UNSAFE, say("refusals.lost-again", node=node)
     elif entry.once and record.failover_decision:
         rc, message = UNSAFE, say("refusals.answered", node=node, word=record.failover_decision)
     else:
-        record.failover_decision = entry.word
+        record.failover_decision = entry.word  # "now" or "no"
         rc, message = OK, ""
     state.remember_fate(entry.request, rc, message)
     return Applied(rc=rc, message=message)
@@ -609,7 +620,7 @@ _NODE_STATES: dict[Presence, tuple[bool, str, str, str]] = {
 
 
 def write_node_state(state: ReplicatedState, name: str) -> None:
-    """Write a node's `format_node_state` element according to its presence.
+    """Write a node's `node_state` element according to its presence.
 
     A node that was never seen has none, which triggers startup fencing.
     """

@@ -1,10 +1,17 @@
 """Takes the entries of the replicated log from their delivery to their commit.
 
-`EntryLog` extends `Replica`, which holds this node's copy of the state. A lineage is a stretch of the log, comparable
-to a Raft term. The rules for committing are:
+`EntryLog` extends `Replica`, which holds this node's copy of the state and defines the attributes used here.
 
-- A configuration change is committed when members with a majority of the votes have it on disk. It is also committed
-  when all synced members have it on disk, if it was forced or every absent node is known to be stopped or to have left.
+Terms:
+- view: an agreed membership. Each member opens it with a hello message, and the *plan* says whose state all start from.
+- synced: a member is synced once it has the view's starting state on disk.
+- lineage: a stretch of the log, comparable to a Raft term.
+- void: an entry is void if it does not fit the state. Its submitter must derive it again.
+
+The rules for committing are:
+- A configuration change is committed when members with a majority of the votes have it on disk. Without a majority, it
+  is committed when all synced members have it on disk, but only if it was forced or every absent node is known to be
+  stopped or to have left.
 - Any other entry that needs acknowledgement (`NEEDS_ACK`) is committed when a majority of the votes, or all synced
   members, have received it. The partition's permissions then decide what may be done with it.
 
@@ -30,9 +37,9 @@ DIGEST_EVERY = 64  # the replicas are compared after this many configuration cha
 # The entries that can change a node's status (`Presence`), or whether its services may fail over.
 _PRESENCE_ENTRIES = (
     entries.FenceResult,
-    entries.ManagerLapsed,
-    entries.PeerLapsed,
-    entries.TakeoverWord,
+    entries.ManagerLapsed,  # the grace period of a node's absent manager process has expired
+    entries.PeerLapsed,  # an absent node is presumed off
+    entries.TakeoverWord,  # an operator's decision about a failover
     entries.ShutdownDone,
 )
 
@@ -48,7 +55,7 @@ class EntryLog(Replica):
             if mine:
                 self._out.append(ev.EntryLost(entry=entry, cause="before the view's starting state"))
             return
-        if self.phase is Phase.STATE:
+        if self.phase is Phase.STATE:  # this node is waiting for the snapshot
             self._buffer.append((sender, entry))
             if len(self._buffer) > BUFFER_ENTRIES_MAX:
                 self._leave_and_rejoin("too many entries while waiting for the snapshot")
@@ -68,10 +75,12 @@ class EntryLog(Replica):
         )
         outcome = apply_with_membership(self.state, entry, shared_rules)
         if outcome.void:
+            # a `Noted` entry changes nothing; it only fills the slot
             self._commits.add(Slot(index, entries.Noted(request="", rc=0, message=in_words(outcome.message))))
             if mine:
                 self._out.append(ev.EntryLost(entry=entry, cause=in_words(outcome.message)))
         else:
+            # in a view without a majority, the lineage begins with the first change
             if outcome.config and self._lineage_due:
                 self._begin_lineage(index=1)
             forced = isinstance(entry, entries.Change) and entry.forced
@@ -83,6 +92,7 @@ class EntryLog(Replica):
                 self._note_settings_change(index)
             if isinstance(entry, entries.LineageOpened) and self._lineage_due:
                 self._begin_lineage(index=0)
+            # `unsettles`: a tie-breaker's grant makes some absent nodes count as lost again
             if isinstance(entry, _PRESENCE_ENTRIES) or (isinstance(entry, entries.ArbiterGrant) and entry.unsettles):
                 self.changes += 1
             if outcome.fault:

@@ -4,8 +4,16 @@ Each member begins a view with a hello message that describes its state. From th
 source, the member whose state all start from. `establish_view_state` then adapts that state, after the snapshot and
 before the first entry of the view.
 
-It decides the presence (status) of every node, whose operation history is kept, replaced or erased, and which
+This module decides the presence of every node, whose operation history is kept, replaced or erased, and which
 undelivered or unexecuted requests are void (rules of the log 4, 5, 6 and 8, in docs/rules.md).
+
+Terms:
+- manager: a node's main cluster process.
+- presence: a node's status. `GRACED` means that the node is up but its manager is gone, and `DOWN` that it was
+  confirmed off.
+- synced: in a hello, this says that the member held the state of its last view.
+- epoch: the number of a view in the log. A member *promises* an epoch by recording it on disk. Views with a majority
+  get multiples of `MAJORITY_STEP`.
 
 The rules of the log have version numbers. A test such as `plan.rules_version >= entries.PROMISES` enables a newer
 behaviour only if the software of all members supports it.
@@ -61,6 +69,7 @@ def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     """
     hellos_by_cluster: dict[str, list[Hello]] = {}
     for hello in hellos.values():
+        # `dirty`: its configuration has changes that were never committed
         if hello.identity and not (hello.dirty and hello.settings_epoch == 1):
             hellos_by_cluster.setdefault(hello.identity, []).append(hello)
     if len(hellos_by_cluster) < 2:
@@ -84,16 +93,19 @@ def _group_rank(group: Sequence[Hello]) -> tuple[object, ...]:
 def outdated_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     """Return the members that are excluded because their release does not support the configured remote nodes.
 
-    Such a release considers the resources on remote nodes stopped, and as DC would start them a second time. Excluded
-    members get no state and do not count. There are exceptions:
-
-    - A member stays if it has not left since it was admitted. It was admitted before the first member that supports
-      remote nodes joined, and no remote node is connected as long as it is present (`core/executor`).
-    - A member stays if no member with remote nodes has a newer state, because those remote nodes may have been removed.
-    - If one such member stays, all do. That member admits all others, so the members would otherwise disagree.
+    Such an old member considers the resources on remote nodes stopped, and as DC would start them a second time.
+    Excluded members get no state and do not count. There are exceptions:
+    - An old member stays if it has not left since it was admitted. It was then admitted before the first member that
+      supports remote nodes joined, and no remote node is connected as long as it is present (`core/executor`).
+    - An old member stays if no member with remote nodes has a newer state, because those remote nodes may have been
+      removed.
+    - If one old member stays, all old members do. An old member excludes nobody, so the members would otherwise
+      disagree.
 
     The same applies to a release that supports remote nodes but not those of bundles (`core/scheduler/facts/bundles`).
     """
+    # A member sends `admits` only if its configuration has remote nodes. It lists the boot ids of the nodes that this
+    # member knows as members or as lost.
     hellos_with_remotes = [hello for hello in hellos.values() if hello.admits]
     admitted_boot_ids = {boot_id for hello in hellos_with_remotes for boot_id in hello.admits}
     required_rules = max((hello.least_rules for hello in hellos_with_remotes), default=REMOTE_NODES)
@@ -115,7 +127,7 @@ class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
     needs_snapshot: tuple[str, ...] = msgspec.field(
         name="needs"
     )  # the members that lack the source's state, and need a snapshot
-    own_history: tuple[str, ...]  # the members whose own `format_node_state` replaces the source's copy
+    own_history: tuple[str, ...]  # the members whose own `node_state` element replaces the source's copy
     # The members whose history is unknown, because their manager is new or was not synced. It is erased, and they are
     # probed.
     unknown_history: tuple[str, ...] = msgspec.field(name="fresh")
@@ -143,11 +155,12 @@ def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = 
     """Return the plan for a view. `hellos` is keyed by node name, and must not be empty.
 
     The voters are taken from the source, which has the best knowledge of them. A member's history is unknown if it did
-    not hold the state of its last view, because its manager is new or never finished synchronizing. It no longer knows
-    what it runs.
+    not hold the state of its last view, because its manager is new or never finished synchronizing. Such a member no
+    longer knows what it runs.
 
-    `excluded_hellos` has the hellos of the `outdated_members`. They do not know that they are excluded, and wait for
-    the snapshot of the epoch that follows from all hellos. So this view gets a different epoch.
+    `excluded_hellos` has the hellos of the `outdated_members`. Those members do not know that they are excluded. They
+    compute an epoch from all hellos, and wait for a snapshot with that epoch. This view gets a different epoch, so that
+    they do not accept its snapshot.
     """
     sorted_hellos = sorted(hellos.values(), key=lambda hello: hello.node_id)
     source = max(sorted_hellos, key=source_rank)
@@ -246,6 +259,8 @@ def establish_view_state(
     for name in sorted(hellos):
         _admit_member(state, plan, hellos[name], running_keys)
     previous_presences = state.presences
+    # `may_be_overtaken`: the source has been without quorum for so long that another partition may have had an
+    # arbiter's vote
     if plan.rules_version >= entries.PROMISES and plan.needs_snapshot and hellos[plan.source].may_be_overtaken:
         _mark_absent_lost_again(state, hellos, agreed.awaited if agreed is not None else ())
     for name in sorted(state.nodes):
@@ -333,6 +348,7 @@ def _admit_member(
     has_rebooted = record.boot_id not in ("", hello.boot_id)
     has_restarted = record.incarnation not in (0, hello.incarnation)
     has_own_history = not has_restarted and hello.node in plan.own_history
+    # "followed" means that the log has every action on this node since its boot (see `unseen`)
     is_followed = plan.rules_version >= entries.UNSEEN_FAILURES and is_still_followed(
         state.cib, record, hello, has_own_history=has_own_history
     )
@@ -369,6 +385,7 @@ def _admit_member(
     else:
         drop_requests(state, hello.node, kept_keys=hello.running)
     if plan.rules_version >= entries.REFUTED_FENCINGS and record.presence is Presence.DOWN and not has_rebooted:
+        # the node was reported as fenced, but is back in the same boot
         refute_fencing(state, hello.node, hello.boot_id)
     _void_obsolete_fencings(state, hello, running_keys, plan.rules_version)
     record.id = hello.node_id

@@ -112,7 +112,7 @@ def hide_internal_sets(cib: Cib) -> Iterator[None]:
             with without_private(cib):
                 yield
         finally:
-            options = _crm_config(cib)
+            options = _crm_config(cib)  # `options` is the `crm_config` section
             _remove_sets(cib, [element for element in options if element.get("id") in INTERNAL_SETS])
             for index, element in internal_sets:  # at the same index: replicas must be identical byte for byte
                 options.insert(index, element)
@@ -163,15 +163,16 @@ def _apply_internal_change(cib: Cib, operation: Operation) -> CibResult:
 
 
 def is_valid_update_step(cib: Cib, operation: Operation) -> bool:
-    """Return False for an update step that was derived from another state than the current one, and True for anything
-    else.
+    """Return False if the operation is a step of a rolling update that was derived from an outdated state of that
+    update. Return True for anything else.
 
     Two steps from the same state must not both take effect.
     """
     try:
         proposed = update_marks.proposed_updates(operation.xml)
     except msgspec.MsgspecError:
-        return True  # written by a later release; such members take no step while this one is present
+        # a later release wrote it; members with that release take no step while this member is present
+        return True
     current = update_marks.updates_in(cib) if proposed is not None else None
     return proposed is None or current is None or proposed.serial == current.serial + 1
 
@@ -239,7 +240,7 @@ def save_histories(state: ReplicatedState) -> list[SavedHistory]:
         SavedHistory(name, copy.deepcopy(history))
         for name in protected_nodes(state)
         for history in _histories(state, name)
-        if may_run(history) or is_sought(history)
+        if may_run(history) or is_sought(history)  # "sought" marks a resource that is due to be probed
     ]
 
 

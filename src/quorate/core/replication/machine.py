@@ -1,19 +1,26 @@
 """One node's replica of the log: it synchronizes the state at the start of each view, and handles the engine's
 messages.
 
-A view is one agreed membership, reported by the engine (the membership and messaging process). Each view goes through
-these phases:
+Terms:
+- engine: the membership and messaging process. A view is one agreed membership that it reports.
+- manager: the node's main cluster process, which contains this replica. The driver executes its effects.
+- source: the member whose state all adopt at the start of a view.
+- epoch: the number of a view in the log. A node *promises* an epoch by writing it to disk.
+- dirty: the configuration has changes that were never committed.
+- fork: a saved copy of a configuration whose changes the cluster did not adopt.
+- outcast: a node whose state belongs to another cluster.
+- holder: a node that left the cluster with services still running.
 
+Each view goes through these phases:
 - HELLO: every member sends a hello message that describes its state.
-- STATE: this node waits for a snapshot from the source (the member whose state all adopt), if it needs one.
+- STATE: this node waits for a snapshot from the source, if it needs one.
 - SAVING: the starting state and the promised epoch are written to disk.
 - SYNCED: this node holds the view's state.
 
-Entries count from the last hello on. A member that waits for the snapshot keeps them in a bounded buffer. A fork is a
-saved copy of a configuration whose changes the cluster did not adopt. An outcast is a node whose state belongs to
-another cluster.
+Only entries that are delivered after the last hello count. A member that waits for the snapshot keeps them in a bounded
+buffer.
 
-This module decides when this node is synced, and when a view continues without a member. `establish_view_state.py` decides whose
+This module decides when this node is synced, and when a view continues without a member. `establish.py` decides whose
 state is adopted, `apply.py` what an entry does, and `core/quorum` the partition's permissions. `entry_log.py` applies
 and commits entries, `replica.py` decides whether the configuration may change and which node is DC, `outbox.py` queues
 what is to be sent, and `saving.py` writes to disk.
@@ -100,7 +107,7 @@ class Replication(EntryLog):
 
     def handle_saved(self, event: ev.Saved) -> list[Output]:
         """Handle the result of a disk write. If it has failed, leave the view and exit."""
-        was_record = self._saving.disk.end(event.key)
+        was_record = self._saving.disk.end(event.key)  # whether the write was a journal record of this view
         if event.error:
             self._out.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
             self._leave_and_rejoin("the state cannot be stored: " + event.error)
@@ -142,7 +149,7 @@ class Replication(EntryLog):
         """Queue the disk writes that are due, and return and clear the collected outputs."""
         if self.phase is Phase.SYNCED:
             self._saving.update_holders(self.changes, self._now)
-        self._saving.save_marks(self._now)
+        self._saving.save_marks(self._now)  # the marks are the `dirty` flag and the name of the fork
         outputs = list(self._out)
         self._out.clear()
         return outputs
@@ -183,8 +190,11 @@ class Replication(EntryLog):
             admits=self._admitted_boot_ids() if remote_names(self.state.cib) else (),
             least_rules=min_rules_version(self.state.cib),
             active=() if self.has_state else self.active_resources(),
-            promises=self.promises,
+            promises=self.promises,  # this node's encoded table of the nodes' self-fencing promises
+            # this node has been without quorum for so long that another partition may have had an arbiter's
+            # (tie-breaker's) vote
             may_be_overtaken=self.may_be_overtaken,
+            # for this long from the start of the view, no other partition can have had an arbiter's vote
             continuity_ms=self.continuity_ms,
             **self._hello_settings_fields(),
         )
@@ -192,7 +202,9 @@ class Replication(EntryLog):
         self._out.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
 
     def _hello_settings_fields(self) -> dict[str, Any]:
-        """Return the fields of the hello that describe the cluster-wide settings."""
+        """Return the fields of the hello that describe the cluster-wide settings. The field `counts` says how nodes
+        count votes.
+        """
         if not self.uses_agreed_settings:
             return {}
         agreed = agreed_settings(self.state.cib)
@@ -289,7 +301,7 @@ class Replication(EntryLog):
                 self._on_member_synced(message)
             case Ack():
                 self._on_ack(sender, message, mine=mine)
-            case Part():
+            case Part():  # a fragment of a long message
                 pass
             case _:
                 self._on_entry(sender, message, mine=mine)
@@ -348,14 +360,15 @@ class Replication(EntryLog):
             self._start_from(self.state)
 
     def _agree_on_marks(self, plan: SyncPlan) -> None:
+        """Convert the status marks of never-seen resources (see `unseen`) to a form that all members treat alike."""
         agree_on_marks(self.state.cib, plan.rules_version, self._hellos.values(), plan.needs_snapshot)
 
     def _exclude_unfit_members(self) -> bool:
-        """Exclude the members with another cluster's state or an outdated release. Return whether this node itself has
-        no part in the view.
+        """Exclude the members with another cluster's state or an outdated release. Return whether this node itself is
+        excluded.
 
-        It has none if its state belongs to another cluster than that of the other members, now or when it last saw
-        them.
+        This node is excluded if its state belongs to another cluster than that of the other members. If it is alone,
+        what it found when it last saw them applies.
         """
         assert self.view is not None
         self.foreign_members = {name: self._hellos[name] for name in foreign_members(self._hellos)}

@@ -41,8 +41,10 @@ def settings_step_refusal(state: ReplicatedState, step: Agreed) -> Said:
             return say("refusals.node-runs", node=name)
         if name not in remaining_names and presence is Presence.HOLDING:
             return say("refusals.node-left-serving", node=name)
+        # `GRACED`: the node is up, but its manager process is gone
         if presence in (Presence.JOINING, Presence.GRACED):
             return say("refusals.node-joins", node=name)
+        # `awaited` lists the nodes that were added but have not joined yet
         is_new = name in step.awaited or name in former_settings.awaited
         if (
             not is_present(presence)
@@ -59,6 +61,7 @@ def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: R
     """
     if not isinstance(entry, entries.Change):
         return apply_entry(state, entry, rules)
+    # the view may commit changes, and the request has no recorded outcome (fate) yet
     if rules.lineage_reached and entry.request not in state.fates and (refusal := _refusal(state, entry)):
         state.remember_fate(entry.request, UNSAFE, refusal)
         return Applied(rc=UNSAFE, message=refusal)

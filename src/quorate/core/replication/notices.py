@@ -2,15 +2,17 @@
 transition.
 
 With `notify=true`, every instance of a clone is notified after one of them has been started, stopped, promoted or
-demoted. The DC requests these notifications when the operation has finished. If it fails in between, or replans, the
-next transition knows nothing of them. So the replicated state keeps each instance's last operation, with the instances
-that have not been notified of it. Every replica derives this from the same requests and results.
+demoted. The DC requests these notifications when the operation has finished. If the DC fails in between, or computes a
+new transition, the next transition knows nothing of them. So the replicated state keeps a *notice*: each instance's
+last operation, with the instances that have not been notified of it. Every replica derives this from the same requests
+and results.
 
 An instance that starts meanwhile is owed the notification too. Its start was planned while the others still had their
-former roles, so it would follow no promoted instance.
+former roles, so it would not know which promoted instance to follow (replicate from).
 
 When two partitions have each promoted an instance and then merge, one instance is demoted, and no transition says that
-the other stays promoted. The instances that followed the demoted one are owed that notification.
+the other stays promoted. The instances that followed the demoted one are then owed a promote notification about the
+other.
 """
 
 from __future__ import annotations

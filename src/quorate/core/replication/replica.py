@@ -3,9 +3,15 @@
 This module decides whether the view may change the configuration, which node is DC, and when this node must leave the
 group and resynchronize.
 
-Terms: A *view* is an agreed membership. Each member opens a view with a *hello* message, and the view gets a number,
-its *epoch*. A *lineage* is the epoch of a view that may change the configuration; when partitions merge, the
-configuration with the higher lineage wins. The *electorate* is the set of nodes that vote.
+Terms:
+- view: an agreed membership. Each member opens a view with a *hello* message.
+- epoch: the number of a view.
+- lineage: the epoch of a view that may change the configuration. When partitions merge, the configuration with the
+  higher lineage wins.
+- electorate: the set of nodes that vote.
+- manager: the node's main cluster process, which contains this replica.
+- dirty: the configuration has changes that were forced or never committed.
+- fork: a configuration that has diverged from the cluster's.
 """
 
 from __future__ import annotations
@@ -91,7 +97,10 @@ class Replica:
         # Returns the resources that may be running on this node.
         self.active_resources: Callable[[], tuple[str, ...]] = lambda: ()
         self.promises = b""  # This node's table of self-fencing promises, for its hello.
-        self.may_be_overtaken = False  # This field and the next are sent in the hello; see `Hello`.
+        # This node has been without quorum for so long that another partition may have had an arbiter's (tie-breaker's)
+        # vote. This field and the next are sent in the hello.
+        self.may_be_overtaken = False
+        # For this long from the start of the view, no other partition can have had an arbiter's vote.
         self.continuity_ms = 0
         self._agreed: Agreed | None = None  # The cluster-wide settings that this node has applied.
         self.phase = Phase.NO_VIEW
@@ -258,8 +267,8 @@ class Replica:
     def _all_absent_settled(self) -> bool:
         """Return whether every voting node is either in sync or known to write no more.
 
-        A node in its manager grace period is still up. Its disk counts once its manager is back, and its absence counts
-        once it is fenced.
+        A node whose manager is absent but within its grace period is neither, because it is still up. It counts only
+        once its manager is back and in sync, or once it is fenced.
         """
         return all(
             name in self._synced or has_stopped_writing(self.state.presence(name)) for name in self.electorate.names

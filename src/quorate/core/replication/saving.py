@@ -1,14 +1,19 @@
 """Decides what a replica writes to its disk, tracks the writes in flight, and saves a configuration that loses a merge.
 
-The configuration is stored as a *generation* (a full copy) plus a journal of later changes. This module decides:
+Terms:
+- replica: this node's copy of the replicated cluster state.
+- view: an agreed membership. Its number is its *epoch*, and a node *promises* an epoch by writing it to disk.
+- lineage: the epoch of a view that may change the configuration.
+- generation: a full copy of the configuration. The disk holds one, plus a journal of later changes.
+- fork: a configuration that has diverged from the cluster's.
+- marks: the two flags on disk which say that its contents are not the cluster's: `dirty` (uncommitted changes) and the
+  name of a fork.
+- holders: the nodes that left the cluster with resources still running.
 
+This module decides:
 * when a change is appended to the journal, and when a new generation is written;
-* when the disk records that its contents are not the cluster's: uncommitted changes (`dirty`), or a *fork* (a
-  configuration that has diverged);
-* when the disk records the *holders*, the nodes that left the cluster with resources still running. After a restart of
-  the whole cluster there may be no other record of them.
-
-An *epoch* numbers a view (an agreed membership). A *lineage* is the epoch of a view that may change the configuration.
+* when the marks are written;
+* when the disk records the holders. After a restart of the whole cluster there may be no other record of them.
 """
 
 from __future__ import annotations
@@ -116,6 +121,7 @@ class DiskSaver:
             self._outputs.append(msgspec.structs.replace(self._generation_effect(key, state.cib.copy()), change=change))
 
     def _promise_effect(self, key: int, lineage: int) -> fx.SavePromise:
+        """Return the effect that writes the promised epoch, the lineage and the marks, without the configuration."""
         self.saved_marks = (self.dirty, self._state.forked)
         return fx.SavePromise(
             key=key, promised=self.promised, lineage=lineage, dirty=self.dirty, forked=self._state.forked
@@ -189,7 +195,7 @@ DISK_TIMER = "replication-disk"
 class DiskWrites:
     """Tracks the disk writes in flight, each identified by a key.
 
-    The caller passes the timers and reports that the methods return on to the driver, which executes effects.
+    Some methods return timers or reports. The caller passes those on to the driver, which executes effects.
     """
 
     def __init__(self) -> None:

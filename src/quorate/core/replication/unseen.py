@@ -64,14 +64,16 @@ def agree_on_marks(cib: Cib, rules_version: int, hellos: Collection[Hello], reci
     """Convert the never-seen marks to a form that all members treat alike. This is called when a view (membership)
     begins, before the state is sent.
 
-    `rules_version` is the version of the log rules that all members support. `recipients` are the members that will
-    receive the state.
+    `hellos` are the members' first messages in the view. `rules_version` is the version of the log's rules that all
+    members support. `recipients` are the members that will receive the state.
 
     Older releases leave the marks as they are. So if a member of such a release keeps its own state, all members leave
-    them; otherwise they would disagree from then on about what is running. Members with version 7 of the rules obey the
-    marks, but know only one of their two attribute names.
+    the marks unchanged. Otherwise they would disagree from then on about what is running. Members with version 7 of the
+    rules obey the marks, but know only one of their two attribute names.
     """
+    # `COUNTED_QUESTIONS` is the version of the rules that counts repeated probes
     older_members = {hello.node: hello.rules for hello in hellos if hello.rules < COUNTED_QUESTIONS}
+    # `UNSEEN_FAILURES` is the version of the rules that introduced the marks
     if rules_version < UNSEEN_FAILURES:
         unfollow_all_nodes(cib)
     if older_members.keys() <= set(recipients):
@@ -88,8 +90,8 @@ def unfollow_all_nodes(cib: Cib) -> None:
 
 
 def suspend_marks(cib: Cib) -> None:
-    """Rename the marks so that only the scheduler obeys them. It then still stops no running service because of a
-    never-seen resource.
+    """Rename the marks so that only the scheduler obeys them. A never-seen resource then still does not make the
+    scheduler stop a running service.
     """
     _rename_marks(cib, NEVER_SEEN, NEVER_SEEN_SUSPENDED)
 
@@ -220,9 +222,10 @@ def _is_definite_result(result: ActionResult) -> bool:
 
 
 def forget_served_elsewhere(cib: Cib, node: str) -> None:
-    """Drop a leaving node's history of never-seen resources that were running on another node.
+    """Drop a leaving node's history of never-seen resources that were running on another node ("served elsewhere").
 
-    That this node was asked to stop such a resource is no reason to think that it runs here.
+    The history may show that this node was asked to stop such a resource, but that is no reason to think that it runs
+    here.
     """
     state = status.find_node_state(cib, node)
     for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():

@@ -66,7 +66,7 @@ def schedule(
         A hold keeps a service from being started or promoted for that reason (`placement/doubts`).
         """
         holds: Holds = {}
-        while True:  # This terminates: holds only get tighter, and each has two steps.
+        while True:  # This terminates: holds only get tighter, and each can tighten at most twice.
             candidate = plan(bans, in_flight, holds)
             assert candidate.working_set is not None
             tighter_holds = tightened_holds(candidate.working_set, candidate.graph)
@@ -77,6 +77,7 @@ def schedule(
     def plan(bans: Bans, in_flight: frozenset[OperationKey], holds: Holds) -> Schedule:
         ws = unpack(cib, now)
         ws.futile_bans, ws.holds = bans, holds
+        # in-flight starts and promotions that this pass treats as not done yet (see `actions/in_flight`)
         ws.extra["lasting"] = in_flight
         if show_scores:
             ws.score_lines = []
@@ -96,6 +97,7 @@ def schedule(
         bans = (*bans, *new_bans)
         result = plan_with_holds(bans)
     assert result.working_set is not None
+    # the in-flight starts and promotions that the transition leaves in place
     if in_flight := lasting_activations(result.working_set):
         result = plan_with_holds(bans, in_flight)
     return result
@@ -118,7 +120,7 @@ def refused_resources(cib: etree._Element, now: int) -> tuple[str, ...]:
 
     ws = WorkingSet(now=now, cib=cib)
     unpack_configuration(ws)
-    if not ws.undefended:
+    if not ws.undefended:  # `undefended`: the cluster has no protection against split brain
         return ()
     ws.can_create_actions = True
     unpack_constraints(ws)

@@ -101,11 +101,13 @@ def run(ws: WorkingSet) -> Schedule:
     apply_health(ws)
     unpack_constraints(ws)
     apply_node_criteria(ws)
+    # "unseen": the resource's agent has only failed on a node since that node booted
     fence_for_unseen_resources(ws)
+    # holds keep a service from starting while its state on another node is in doubt
     apply_holds_and_fence(ws)
     for rsc in ws.resources:
         internal_constraints(ws, rsc)
-    mark_refused(ws)
+    mark_refused(ws)  # resources that must not start in a cluster without split-brain protection
     check_history(ws)
     assign_resources(ws)
     in_flight.revert_in_flight(ws)
@@ -218,7 +220,8 @@ def schedule_actions(ws: WorkingSet) -> None:
 
 
 # One entry per variant, in the order of `ResourceVariant`. Every stage dispatches on a resource's variant through this
-# table.
+# table. `follow` applies a colocation in which the resource is the dependent, and `attract` one in which it is the
+# primary.
 
 METHODS[:] = [
     VariantMethods(  # primitive

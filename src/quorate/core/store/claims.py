@@ -1,8 +1,8 @@
 """Claims: named locks that at most one node holds. This module defines their keys, values and transactions in the
 store.
 
-A claim is a key with a lease, so it ends when its node reboots. It belongs to one boot of a node, not to a process.
-Acquiring it is a single create-if-absent transaction, which is safe to repeat.
+A claim is a key with a lease (as in etcd), so it ends when its node reboots. It belongs to one boot of a node, not to a
+process. Acquiring it is a single create-if-absent transaction, which is safe to repeat.
 """
 
 from __future__ import annotations

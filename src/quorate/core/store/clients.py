@@ -1,9 +1,19 @@
-"""Tracks the requests of this node's store clients and decides when they are answered. The state machine (`machine`)
-drives it.
+"""Tracks the requests that this node's clients send to the two-node key-value store, and decides when they are
+answered. The store's state machine (`machine`) drives this module.
+
+Terms:
+- claim: a named lock that at most one node holds (`claims`).
+- lease: as in etcd, keys that are attached to a lease are deleted when the lease ends.
+- change: a write. It is proposed (sent to both nodes), logged when it is delivered, and committed once it is saved.
+- view: one membership of the store's process group.
 
 A request that needs no write is answered from committed values. A change waits for at most `REQUEST_TIMEOUT_NS`; after
 that, its outcome is reported as unknown. A change that has not been sent to the other node yet is refused once that
-node has been absent for `PEER_GRACE_NS`. A claim is a named lock that at most one node holds (`claims`).
+node has been absent for `PEER_GRACE_NS`.
+
+Among the requests, `Do` runs a transaction, `Claim` and `Release` acquire and release a claim, `Claims` lists claims,
+and `Grant`, `Renew` and `Revoke` act on a lease. The reasons in `Unavailable` and `Refused` are message codes
+(`model/words/english/store`).
 """
 
 from __future__ import annotations
@@ -55,7 +65,8 @@ from .log import StoreLog
 from .table import leases_of
 
 REQUEST_TIMEOUT_NS = 3 * SECOND
-PEER_GRACE_NS = 500 * MILLISECOND  # The other node's process may just be restarting.
+# How long changes wait for an absent peer, whose process may just be restarting.
+PEER_GRACE_NS = 500 * MILLISECOND
 PENDING_CHANGES_MAX = 200  # The maximum number of pending changes.
 CHANGES_PER_SECOND_MAX = 100  # The rate limit for changes.
 
@@ -75,7 +86,8 @@ class PendingChange(msgspec.Struct):
 class Availability(Protocol):
     """The kinds of request that the state machine can answer now.
 
-    `closed_reason` is why it can answer nothing, or "" if it can answer now or shortly.
+    `is_readable` means that reads can be answered, and `is_renewable` that leases can be granted and renewed.
+    `closed_reason` is the reason why no request can be answered, or "" if requests can be answered now or shortly.
     """
 
     @property
@@ -256,6 +268,9 @@ class StoreClients:
         return PendingChange(client, entry, now, None if isinstance(request, Do | Restore) else request)
 
     def _no_ttl_lease(self) -> int:
+        """Return the ID of the lease that this node's claims without a TTL share. Grant that lease if it does not
+        exist.
+        """
         if self._no_ttl_lease_id not in self._leases.tracked:
             leases_without_ttl = [
                 tracked
@@ -330,8 +345,9 @@ class StoreClients:
             yield Answer(change.client, Unavailable("lost", may_take_effect=True))
 
     def drop_internal_changes(self) -> None:
-        """Drop the queued lease expiries that no client requested. They may be wrong in the new view, and are queued
-        again otherwise.
+        """Drop the queued lease expiries that no client requested.
+
+        They may be wrong in the new view. Those that are still right are queued again.
         """
         self.waiting = deque(change for change in self.waiting if change.client)
 

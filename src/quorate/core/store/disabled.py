@@ -1,11 +1,14 @@
 """The state machine of a node whose key-value store has been disabled after an internal error.
 
-A claim is a named lock, and a guardian is the process that supervises the job running under it.
+Terms:
+- claim: a named lock that at most one node holds.
+- guardian: the process that supervises a job that runs under a claim.
+- view: one membership of the store's process group. Each node describes its state in a hello when a view starts.
 
 The disabled store has no values and applies no entries, so it cannot diverge from the other replica. It informs the
-other node that it must continue alone, and makes the guardians stop their jobs. A claim stays with this node until its
-holder releases it, which a guardian does only after the job's last process has exited. The other node then deletes the
-claim. No clock therefore decides when a claim can be granted elsewhere.
+other node that the latter must continue alone, and makes the local guardians stop their jobs. A claim stays with this
+node until its holder releases it, which a guardian does only after the job's last process has exited. The other node
+then deletes the claim. No clock therefore decides when a claim can be granted elsewhere.
 """
 
 from __future__ import annotations
@@ -65,7 +68,7 @@ class DisabledStore(Store):
             digest=0,
             is_unbroken=False,
             is_withdrawn=True,
-            rules=RULES,
+            rules=RULES,  # The newest log entry format that this release supports.
         )
 
     def _on_request(self, number: int, request: Request, now: int) -> Effect:

@@ -37,8 +37,10 @@ class Replace(msgspec.Struct, frozen=True):
 
 
 class SetUnbrokenMark(msgspec.Struct, frozen=True):
-    """Write the `UnbrokenMark` (see `replica_set`) to the run directory before executing the next effect. None deletes
-    the mark.
+    """Write the `UnbrokenMark` to the run directory before executing the next effect. None deletes the mark.
+
+    The mark records that this node has had the store's complete state during its current boot, and so knows that the
+    other node has not continued without it (see `replica_set`).
     """
 
     mark: entries.UnbrokenMark | None

@@ -48,9 +48,11 @@ class ManagerReport(msgspec.Struct, frozen=True, kw_only=True):
     """The cluster manager's current knowledge about the other node."""
 
     boot: str = ""  # The other node's latest boot ID.
-    is_off: bool = False  # A fence device or an operator has confirmed that it was powered off or reset.
-    has_left: bool = False  # It left the cluster cleanly and runs nothing.
-    may_take_over: bool = False  # This partition is permitted to take over from it.
+    # True if a fence device or an operator has confirmed that the other node was powered off or reset.
+    is_off: bool = False
+    has_left: bool = False  # True if the other node left the cluster cleanly and runs nothing.
+    # True if this partition is permitted to fail over the other node's services.
+    may_take_over: bool = False
 
 
 class Tick(msgspec.Struct, frozen=True):

@@ -14,7 +14,7 @@ import msgspec
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store.entries import Lease
 
-STEP_NS_MAX = SECOND
+STEP_NS_MAX = SECOND  # The most that one event may advance the lease clock (`Leases.age`).
 
 
 class TrackedLease(msgspec.Struct):

@@ -3,11 +3,23 @@
 It decides when a change is committed, when this node continues alone, and how the nodes resynchronize. `replica_set.py`
 has the rule for continuing alone.
 
-The *replica set* is the set of disks that must have every acknowledged change. A node is *unbroken* if it has had the
-complete state and the two-disk replica set on its disk during its current boot. When the nodes reconnect, the *joiner*
-copies the state of the *source*. A *view* is one membership of the store's process group. A node *steps aside* when it
-withdraws from the store, because its disk has failed or it is leaving, so that the other may continue alone.
+Terms:
+- replica set: the disks that must have every acknowledged change. Its generation grows each time the set changes.
+- unbroken: a node is unbroken if it has had the complete state and the two-disk replica set on its disk during its
+  current boot. It then knows that the other node has not continued without it. The mark (`UnbrokenMark`) records this
+  in the run directory, so that it survives a restart of the process but not a reboot.
+- view: one membership of the store's process group.
+- hello: the message in which a node describes the state on its disk at the start of a view.
+- source, joiner: when the nodes reconnect, the joiner copies the state of the source. An image is a snapshot of that
+  state.
+- to step aside: to withdraw from the store, so that the other node may continue alone. A node does so when its disk has
+  failed or it is leaving. The peer messages call this `Withdrawal` and `is_withdrawn`.
+- claim: a named lock that at most one node holds. A command can run under a claim.
+- boot: the boot ID of a node, or the period from that boot to the next.
+- manager: the cluster manager on this node, which reports whether the other node has been fenced or has left.
+- reason: a message code, such as "may-be-old". The texts are in `model/words/english/store`.
 
+Rules:
 * With both nodes in the view, a change is committed when both disks have it. A node that is alone accepts no changes
 until the other is known to be powered off; reads and leases keep working.
 * When the nodes reconnect, each sends a hello once its disk writes have completed. The joiner saves the source's state,
@@ -123,11 +135,14 @@ class Store:
         self.is_unbroken = is_valid
         # The other node's boot ID at the last hello.
         self._peer_boot = mark.peer_boot if mark is not None and is_valid else ""
-        self._is_peer_gone = mark is not None and is_valid and mark.is_gone  # It has stepped aside or is off.
+        # The other node has stepped aside or is off.
+        self._is_peer_gone = mark is not None and is_valid and mark.is_gone
         self._is_peer_off = mark is not None and is_valid and mark.is_off
         self._boot_reported_off = ""  # A boot of the other node that the manager reported as off.
+        # The manager has reported `_peer_boot`, so any other boot that it reports later is newer.
         self._manager_saw_peer_boot = False
-        self._knows_commits = False  # The commit position is not stored on disk.
+        # False until the store opens, because the commit position is not stored on disk.
+        self._knows_commits = False
         self._seed = seed
         self._view: peer_messages.View = ()
         self._has_peer = False  # The view contains both nodes.
@@ -140,7 +155,7 @@ class Store:
         # When the other node was lost, or None while changes are possible.
         self._lost_since: int | None = now
         self._aside_since = 0  # When the other node stepped aside, as a value of `Leases.age`.
-        self._left_since = 0  # When it left the cluster, on the same clock.
+        self._left_since = 0  # When the other node left the cluster, on the same clock.
         self._disk_failed_at: int | None = None
         self._disk_reason = "disk"  # The message code of the last disk failure.
         # Why this node wants to step aside. It can do so only while the other node is present.
@@ -213,6 +228,7 @@ class Store:
             or replica_rules.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
         ):
             return ""
+        # "never-met": this node has no store data yet. "may-be-old": the other node may have newer data.
         return "never-met" if not self.log.replica_set.disks else "may-be-old"
 
     def _on_view_started(self, event: ViewStarted, now: int) -> None:
@@ -243,7 +259,7 @@ class Store:
             is_unbroken=self.is_unbroken,
             presumed_off_boot=self._boot_reported_off,
             is_withdrawn=self.has_stepped_aside,
-            rules=RULES,
+            rules=RULES,  # The newest log entry format that this release supports.
             new_store_id=self._seed,
         )
         self._effects.append(Send(hello))
@@ -253,6 +269,7 @@ class Store:
         own_hello, peer_hello = self._hellos[self.node], self._hellos[self.other]
         if own_hello.presumed_off_boot == peer_hello.boot:
             self.mode = Mode.WAITING  # This node will continue alone.
+            # The other node was reported as off, so it must reboot before it may join.
             self._log_event("warning", "shunned", node=self.other)
             return
         self._peer_boot, self._manager_saw_peer_boot, self._is_peer_gone, self._boot_reported_off = (
@@ -267,7 +284,7 @@ class Store:
             if (
                 peer_hello.replica_set.disks == (peer_hello.disk,)
                 and peer_hello.replica_set.generation > own_hello.replica_set.generation
-            ):  # It has continued without this disk.
+            ):  # The other node has continued without this node's disk.
                 self.mode, self.reason = Mode.CLOSED, "may-be-old"
                 self._set_unbroken(False)
                 return
@@ -297,6 +314,7 @@ class Store:
         )
         if source is own_hello:
             if not source.replica_set.disks:  # a new store
+                # `log.cluster` is the random ID of the store, which both disks share.
                 self.log.cluster = self._seed + 1
                 self._effects.append(self.log.rewrite(now))
             self._set_unbroken(self.is_unbroken or self.disk in source.replica_set.disks)
@@ -312,7 +330,7 @@ class Store:
     ) -> str:
         """Return the reason why the two nodes cannot open the store, or "" if they can."""
         if peer_hello.presumed_off_boot == own_hello.boot:
-            return "held-for-off"
+            return "held-for-off"  # The other node was told that this one is off, and has continued alone.
         if own_hello.is_withdrawn:
             return self.reason or "aside"
         if source.cluster != joiner.cluster and joiner.replica_set.disks:
@@ -493,7 +511,8 @@ class Store:
     def _on_manager_report(self, report: ManagerReport) -> None:
         """Record the manager's report about the other node.
 
-        A boot that is off stays off whatever happens later, so this cannot race with a view change.
+        Once a boot of that node is reported as off, it stays off whatever happens later. The report therefore cannot
+        race with a view change.
         """
         if report.has_left and not self.manager_report.has_left:
             self._left_since = self.leases.age
@@ -542,7 +561,7 @@ class Store:
                 )
 
     def _may_step_aside(self) -> bool:
-        """Return whether the other node would receive the message, and can have everything that this disk has."""
+        """Return whether the other node would receive a `Withdrawal`, and can have everything that this disk has."""
         return self.mode is Mode.REPLICATING or (
             self.mode is Mode.SYNCING and self.log.replica_set.disks != (self.disk,)
         )
@@ -581,6 +600,8 @@ class Store:
         # The other node has values and this disk has none.
         if self.mode is Mode.CLOSED and not self.log.replica_set.disks:
             return self.reason
+        # "no-right": the other node is off, but this partition may not fail over yet. "not-off": it is not known to be
+        # off.
         return "" if self.manager_report.may_take_over else "no-right" if self.manager_report.is_off else "not-off"
 
     def _accept_loss(self, event: AcceptLoss, now: int) -> None:
@@ -689,6 +710,8 @@ class Store:
         if self.is_open:
             return ""
         return self.closed_reason or (
+            # "meeting": the nodes are resynchronizing. "no-right": this partition may not fail over yet. "not-off": the
+            # other node is not known to be off.
             "meeting" if self.mode is Mode.SYNCING else "no-right" if self._is_peer_gone else "not-off"
         )
 
@@ -706,7 +729,7 @@ class Store:
             self.clients.waiting.append(PendingChange(0, LeasesEnded((*expired_ids, *orphaned_ids)), now))
 
     def _is_orphaned(self, lease: Lease) -> bool:
-        """Return whether a lease of another boot has ended.
+        """Return whether the lease belongs to another boot, of this node or the other, and this node must now end it.
 
         The nodes rely on each other's clock rate only if one has stepped aside and keeps running.
         """

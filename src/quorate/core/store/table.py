@@ -64,7 +64,8 @@ class KeyTable:
             dict(image.restored_values),
         )
         self._restore_bytes = sum(_size(*row) for row in self.restored_rows.items())
-        # Leased keys that clients compete for ("won" in a race), such as leader keys and claims.
+        # The contested keys: leased keys that clients compete for, such as leader keys and claims. Their rows have
+        # `is_won` set.
         self._contested_keys = {key for key, row in self.rows.items() if row.is_won}
 
     def image(
@@ -77,6 +78,7 @@ class KeyTable:
         tail: tuple[bytes, ...],
         accepted: int = 0,
     ) -> Image:
+        """Return a snapshot of the whole store. The arguments are the fields of `Image` that the log keeps (see `log`)."""
         return Image(
             cluster=cluster,
             replica_set=replica_set,
@@ -114,7 +116,9 @@ class KeyTable:
         return first_key.decode(errors="replace")
 
     def won_counts(self, node: str) -> WonKeysReport:
-        """Return how many contested keys a node holds by its leases, and whether it holds any claim (0 or 1)."""
+        """Return how many contested keys other than claims a node holds by its leases, and whether it holds any claim
+        (0 or 1).
+        """
         claim_count = sum(is_within(key, claims.PREFIX, claims.END) for key in self._contested_keys_of(node))
         return WonKeysReport(len(self._contested_keys_of(node)) - claim_count, min(claim_count, 1))
 

@@ -1,7 +1,8 @@
 """Applies an operator's request (plan, begin, resume or abandon) to the state of a rolling update.
 
-A run is one rolling update of the cluster, and a turn is one node's part in it. The survey finds out which package
-versions are to be installed.
+A run is one rolling update of the cluster, and a turn is one node's part in it. A run goes through steps
+(`UpdateStep`). The first is the survey, which finds out which package versions are to be installed. A run is paused
+either because a problem has stopped it, or because it is held after the number of nodes that the operator chose.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from .steps import cluster_problem, enter_step, with_run
 _OUT_OF_SERVICE_STEPS = (
     UpdateStep.INSTALLING,
     UpdateStep.CHECKING,  # In these steps the node must return before the run can be abandoned.
-)  # The node must return before the run can be abandoned.
+)
 
 
 def apply_request(updates: Updates, request: UpdateChange, facts: UpdateFacts, user: str) -> Updates | Said:
@@ -85,6 +86,7 @@ def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | Said:
         return say("update.only-planned")
     if cause := cluster_problem(facts):
         return say("update.not-well", cause=cause)
+    # A suspect node has been modified, and has not passed all checks since.
     needs_survey = not run.is_fetched or (run.turn is not None and run.turn.is_suspect)
     return enter_step(
         run,

@@ -1,14 +1,27 @@
 """The state machine of a rolling update: `next_state(updates, facts)` returns what the DC writes next, or None while it
 waits.
 
-A *run* is one update of the cluster, and a *turn* is one node's part of it. Entering a step issues a numbered *order*,
-which the nodes' updaters execute and answer with an `OrderResult`. This module decides when a step is complete, which
-problems stop the run, and which node may reboot next. A step is written to the log before any node acts on it, and
-every step can be repeated, so a new DC continues from the replicated state alone.
+Terms:
+- run: one update of the cluster. A run that is not approved yet is only a plan.
+- turn: one node's part of a run.
+- step: a phase of the run (`UpdateStep`). `_STEP_HANDLERS` lists the steps in order.
+- order: the numbered instruction that is issued when a step is entered. The updater, a process on each node, executes
+  it and answers with an `OrderResult`.
+- drained: the node may run no services.
+- suspect: the node has been modified, and has not passed all checks since.
+- trial: chosen services prefer the updated node, so that they are tried there (`Turn.is_tried`).
+- ending: an operator abandoned the run while its node was out of service. The run ends when the node is back.
+- held: the run pauses after `options.hold_after` nodes, until an operator resumes it.
+
+This module decides when a step is complete, which problems stop the run, and which node may reboot next. A step is
+written to the log before any node acts on it, and every step can be repeated, so a new DC continues from the replicated
+state alone.
 
 A problem with the node being updated stops the run at once, and that node stays drained. After any other problem
-(`run.pending_stop_reason`), no further node is drained. A node that is already drained is brought back first, because the cluster
-needs it.
+(`run.pending_stop_reason`), no further node is drained. A node that is already drained is brought back first, because
+the cluster needs it.
+
+`say(code, ...)` builds a translatable message (`Said`) from the texts in `model/words/english/update`.
 """
 
 from __future__ import annotations
@@ -297,7 +310,7 @@ def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
 
 
 def _on_emptying(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
-    """Wait until the node is drained and its services run elsewhere."""
+    """Handle the step `DRAINING`: wait until the node is drained and its services run elsewhere."""
     cause = cluster_problem(facts, run.boot_ids)
     if not cause and (lost_services := _lost_services(run, facts)):
         cause = say("update.no-place", services=lost_services, node=run.node)

@@ -1,8 +1,11 @@
 """Detects lost client connections of a volume export, the device between a storage volume and its multipath clients.
 
-A client that is lost while its requests are held (queued) may have retried them over its other path. A target cannot
-tell which requests are stuck, so a connection counts as lost until I/O has flowed for a while without it. A client that
-disconnects cleanly counts too. The only cost is that a hold that begins within those seconds ends with a new login.
+During a switchover the export holds (queues) requests. A client that is lost during such a hold may have retried its
+requests over its other path. A storage target cannot tell which requests are stuck, so a connection counts as lost
+until I/O has flowed for `FORGET_AFTER_NS` without it.
+
+A client that disconnects cleanly counts as lost too. The only cost is that, if a hold begins within those seconds, the
+clients must log in again at its end.
 """
 
 from __future__ import annotations

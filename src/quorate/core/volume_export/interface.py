@@ -1,8 +1,14 @@
 """The interface of a volume export's state machine (`machine`): the kernel state, the input events and the effects.
 
-A volume export is the device-mapper device between a volume and its clients. The controller that owns the volume
-*lends* it: it exports it to the peer controller, which forwards its own clients' requests there. A supervisor process
-on each node (the keeper) feeds the events to the machine and executes its effects.
+Terms:
+- volume export: the device-mapper device between a volume and its clients.
+- controller: one of the two storage nodes. The owner of a volume is the promoted one.
+- to lend: the owner exports the volume to the peer controller (the borrower), which forwards its own clients' requests
+  there.
+- to hold: to queue client requests in the kernel.
+- step: an effect that changes the export or contacts the peer.
+- supervisor: the process on each node that feeds the events to the machine and executes its effects.
+  `host/volume_export` calls it the keeper.
 """
 
 from __future__ import annotations
@@ -120,7 +126,7 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
 Event = Union[AgentRequest, PollResult, Done, Resized, TimerFired]
 
 
-# Steps. Only one runs at a time, and the supervisor reports its end with `StepDone`.
+# Steps. Only one runs at a time, and the supervisor reports its end with `Done`.
 
 
 class Create(msgspec.Struct, frozen=True):

@@ -1,24 +1,35 @@
 """The state machine of one volume export. It derives a goal from the resource agent's actions, and works towards it one
 step at a time.
 
-An export is *real* when it serves the local volume, *remote* when it forwards requests to the volume that the other
-controller *lends* (exports to it), and in a *hold* while it queues requests. `interface` defines the events and the
-steps.
+Terms:
+- volume export: the device-mapper device between a storage volume and its multipath clients. Each of the two storage
+  controllers (nodes) has one for the volume.
+- owner: the controller that has the volume's disks. It lends the volume: it exports it to the other controller, the
+  borrower.
+- real: the export serves the local volume.
+- remote: the export forwards requests to the volume that the owner lends. To attach is to find the lender and log in to
+  it.
+- hold: a period in which the export queues requests.
+- step: one operation on the export, such as loading a device-mapper table. `interface` defines the events and the
+  steps.
+- supervisor: the process that feeds events to this machine and executes its steps.
+- facts: the export's state in the kernel (`KernelState`).
 
 Invariants (`quorate simulate --storage` checks them against ground truth):
-
 * Two exports are never real at once. Only a promoted one opens the volume, and the volume exists only on the owner of
-  the disks. A demoted export never returns to the volume by itself: the RAID set is being stopped below it, and a stop
-  that finds the set in use leads to fencing.
+the disks. A demoted export never returns to the volume by itself: the RAID set is being stopped below it, and a stop
+that finds the set in use leads to fencing.
 * Two exports never forward to each other, because a remote export lends nothing.
 * A hold ends within `hold_limit_ns`. The export then closes its clients' sessions and fails the queued requests, and
-  the clients use their other path. An export that was remote polls its owner earlier, once per second after
-  `RETURN_NS`. If the owner still lends, the switchover was cancelled, for which there is no notification.
-* There are no ghost writes. If a client was lost while its requests were queued, or this node was stalled, no queued
-  request is forwarded.
-* The journal is in write-back mode only while it has two good copies.
+the clients use their other path. An export that was remote does not just wait for that limit: after `RETURN_NS` it
+polls its owner once per second. If the owner still lends, the switchover was cancelled. No clone notification reports
+such a cancellation.
+* There are no ghost writes, that is, old requests that reach the volume after the client has retried them over its
+other path. If a client was lost while its requests were queued, or this node was stalled, no queued request is
+forwarded.
+* The RAID set's journal is in write-back mode only while it has two good copies.
 
-A failed step is retried, after one second at first and ten seconds at most. An action that waits for the step is
+A failed step is retried, after one second at first and ten seconds at most. An action that waits for the failed step is
 answered at once, except that a stop or demote fails only after several attempts.
 """
 
@@ -61,7 +72,9 @@ STALL_NS = 3 * SECOND  # This long without an event means that this node was sta
 AFTER_STALL_NS = 6 * SECOND
 RETRY_NS, RETRY_NS_MAX = SECOND, 10 * SECOND
 QUICK_RETRY_NS = SECOND // 4  # Used while the next owner starts to lend.
-RETURN_NS = 4 * SECOND  # If a switchover is proceeding, the old owner has stopped lending by then.
+# How long a hold lasts before the export checks whether the old owner has kept the volume. If a switchover is
+# proceeding, the old owner has stopped lending by then.
+RETURN_NS = 4 * SECOND
 RETURN_TIMER, LIMIT_TIMER, RETRY_TIMER = "return", "limit", "again"
 _ATTACH_STEPS = (FindLender, LogIn)
 _RETRIED_ACTIONS = ("stop", "demote")  # These do not fail at once, because a failed stop leads to fencing.
@@ -77,7 +90,7 @@ class VolumeExport:
     def __init__(
         self, me: str, peers: Sequence[str], facts: KernelState, now: int, *, hold_limit_ns: int = HOLD_LIMIT_NS
     ) -> None:
-        self.me = me
+        self.me = me  # The name of this node.
         self._peers = deque(peers)  # The first one is asked next.
         self.facts = facts
         self.goal = _goal_of(me, facts)
@@ -262,6 +275,7 @@ class VolumeExport:
 
     def _on_step_failed(self, step: Step | None, reason: str, now: int) -> None:
         """Schedule a retry with backoff, and answer the waiting agent unless its action is still being retried."""
+        # True if the step only searched for an owner (`_find_owner_step`), so its failure is normal.
         is_seeking = (
             isinstance(step, FindLender)
             and self.goal.kind in (GoalKind.CLOSED, GoalKind.HOLD)

@@ -1,15 +1,19 @@
-"""Pure functions that choose the next step from a volume export's kernel state towards its goal.
+"""Pure functions that choose the next step (operation) that brings a volume export from its kernel state towards its
+goal.
 
-The owner of a volume *lends* it by exporting it to the peer controller, whose export is then *remote* and forwards
-requests. An export *holds* when it queues requests. The order of the steps keeps data safe:
+A volume export is the device-mapper device between a storage volume and its clients. Each of the two storage
+controllers has one. The owner's export is *real*: it serves the local volume. The owner also *lends* the volume by
+exporting it to the peer controller (the borrower), whose export is then *remote* and forwards requests. An export
+*holds* when it queues requests. In the functions, `me` is the name of this node and `facts` is the kernel state.
 
+The order of the steps keeps data safe:
 * Lending stops before the export holds or becomes remote. The peer's requests therefore drain to the volume, and two
-  exports never forward to each other.
-* An export that closes first ends the clients' sessions, and then fails the queued requests. No client gets a false
-  reply, and no request that a client may have retried over its other path is forwarded.
+exports never forward to each other.
+* When an export closes, it first ends the clients' sessions, and then fails the queued requests. No client gets a false
+reply, and no request that a client may have retried over its other path is forwarded.
 * A session with a dead peer is ended last, so that nothing waits for it.
 * While the RAID set moves from one controller to the other, both hold, and the next owner already lends. The previous
-  owner is therefore logged in by the time that I/O may resume.
+owner is therefore logged in by the time that I/O may resume.
 """
 
 from __future__ import annotations

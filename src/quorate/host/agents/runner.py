@@ -1,13 +1,18 @@
-"""Executes the cluster manager's effects RunAgent, RunFenceAgent, KillAgent and LoadMetadata on the daemon's event
-loop.
+"""Runs resource agents and fence agents for the cluster manager, on the daemon's event loop.
 
-Every RunAgent and RunFenceAgent is answered by exactly one AgentExited. The exception is an AgentExited with `alive`,
-which is followed by a second one when the process finally exits. Every LoadMetadata is answered by one MetadataLoaded.
-No answer is delivered from inside the call.
+The manager's state machine (the core) requests work with *effects* (`fx`), and gets the results as *events* (`ev`).
+This module executes the effects RunAgent, RunFenceAgent, KillAgent and LoadMetadata. Every RunAgent and RunFenceAgent
+is answered by exactly one AgentExited. The exception is an AgentExited with `alive` set, which means that the process
+could not be killed. A second AgentExited follows when that process finally exits. Every LoadMetadata is answered by one
+MetadataLoaded. No answer is delivered from inside the call.
 
-Each action is recorded in the `ledger` (files in the run directory) before its program is executed, so that a restarted
-manager can find it. A *resident* is a process that keeps an agent loaded between actions. The *keeper* is a supervisor
-process that runs the actions that may start a service.
+Terms:
+- service: a resource on this node, with the processes that its agent has started. `ServiceTracker` watches them.
+- service event: a hint from the kernel or systemd that a service may have stopped (`ServiceStopHint`).
+- ledger: files in the run directory. Each action is recorded there before its program is executed, so that a restarted
+  manager can find it. The mark is an environment variable that identifies the action.
+- resident: a process that keeps an agent loaded between actions.
+- keeper: a supervisor process that runs the actions that may start a service (`SPAWNING_ACTIONS`).
 """
 
 from __future__ import annotations
@@ -83,6 +88,9 @@ class AgentRunner:
     """Runs the actions of resource and fence agents for the manager. `deliver` is called on the loop with each answer."""
 
     def __init__(self, loop: Loop, deliver: Deliver, settings: AgentSettings, events: Guard | None = None) -> None:
+        """Set up the runner. `events` is the guard that disables the watching of service events after an internal error
+        in it.
+        """
         self.settings = settings
         self.ledger = Ledger(settings.run_directory / "ledger")
         self.services = ServiceTracker(loop, settings.run_directory, self._on_service_event, events or Guard("events"))
@@ -430,6 +438,7 @@ class AgentRunner:
         """
         if exited.rc in _SUCCESS_CODES:
             self.services.on_monitor_success(service, exited.execution_ms / 1000)
+            # True if only a monitor would show this node that the service has exited.
             is_polled = values is not None and not self.services.is_failure_observable(service, values)
             self._deliver(msgspec.structs.replace(exited, is_polled=is_polled) if is_polled else exited)
         else:

@@ -43,6 +43,7 @@ def incident_link(registry: Book, event: AlertEvent, now_seconds: int) -> str:
     is_success = event.kind == "resource" and values.get("rc") == values.get("target_rc")
     if not (registry.url and registry.key and values.get("node")) or event.kind not in INCIDENT_KINDS or is_success:
         return ""
+    # `Duty` is the signed content of the link: what the on-call operator may see, and until when.
     on_call_access = Duty(
         node=values["node"], resource=values.get("rsc", ""), at=event.wall or now_seconds, until=now_seconds + DAY
     )

@@ -138,7 +138,7 @@ async def _confirmation_page(manager_socket: Path, token: str, client: str) -> R
         return Response(_http_status(reply), reply.message)
     details = reply.data if isinstance(reply.data, dict) else {}
     button = (
-        f"{_BUTTON_LABELS[details['word']]}: {details['target']}"
+        f"{_BUTTON_LABELS[details['word']]}: {details['target']}"  # "word" is the decision in the token.
         if details.get("word") in _BUTTON_LABELS
         else _DEFAULT_BUTTON_LABEL
     )
@@ -149,6 +149,7 @@ def _http_status(reply: protocol.Reply) -> int:
     if reply.rc == 0:
         return 200
     code = reply.data.get("code", "") if isinstance(reply.data, dict) else ""
+    # 107 and 105 are Pacemaker's exit codes UNSAFE and NOSUCH.
     return _HTTP_STATUS_BY_ERROR.get(code, 409 if reply.rc == 107 else 410 if reply.rc == 105 else 503)
 
 

@@ -246,6 +246,7 @@ async def serve(
     _warm_up()
     server = None
     if ANSWERS in sockets:
+        # `let_in` wraps the listening socket, and limits its connections.
         listener, timeout = let_in(sockets[ANSWERS], CONNECTIONS_MAX), REQUEST_SECONDS if context else None
         server = await asyncio.start_server(
             receiver.on_connection, sock=listener, ssl=context, ssl_handshake_timeout=timeout
@@ -254,6 +255,7 @@ async def serve(
     unprivileged.confine("answers", [Need("run", str(paths.run))], log)
     stop_requested = asyncio.Event()
     loop = asyncio.get_running_loop()
+    # `take` switches to the log file that the supervisor has reopened.
     loop.add_reader(log_relay.fileno(), log_relay.take, log)
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(signal_number, stop_requested.set)
@@ -271,6 +273,7 @@ async def serve(
 
 def run(node_settings: settings.Settings, log_relay: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the receiver process after the fork, and return its exit code."""
+    # Close the files inherited from the supervisor (the node's parent process), except these.
     unprivileged.let_go(log_relay.fileno(), *(listener.fileno() for listener in sockets.values()))
     paths = places.places(node_settings)
     log = Log(node_settings.node, "answers", node_settings.log_file)

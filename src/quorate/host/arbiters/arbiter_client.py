@@ -116,6 +116,7 @@ class ArbiterClient:
         self._post(events.ArbiterAnswered(answer=await self._answer(question)))
 
     async def _answer(self, question: Question) -> ArbiterAnswer:
+        # `party` is the arbiter's own settings, which a question carries during a settings change.
         arbiter = question.party or self._arbiters.get(question.arbiter)
         if arbiter is None:
             return _silent_event(question, "no such arbiter is configured").answer
@@ -165,7 +166,8 @@ def _silent_event(question: Question, detail: str) -> events.ArbiterAnswered:
 # that the node has left).
 
 
-# the disk process answers only while the node runs; `quorate disk check` reads the device directly
+# `try_arbiters` skips these kinds. A quorum disk's process answers only while the node runs; `quorate disk check` reads
+# the device directly.
 UNTESTED_KINDS = ("disk",)
 
 
@@ -174,6 +176,7 @@ def try_arbiters(arbiters: tuple[Arbiter, ...], surroundings: Callable[[], Surro
     problems: dict[str, str] = {}
     drivers: list[tuple[Arbiter, Driver]] = []
     for arbiter in arbiters:
+        # Such an arbiter only postpones a decision, and has no driver.
         if arbiter.nature is Nature.POSTPONE or arbiter.kind in UNTESTED_KINDS:
             continue
         try:

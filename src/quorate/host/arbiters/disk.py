@@ -52,6 +52,7 @@ class Driver:
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
                 await (
+                    # `COMING` is the name suffix of a disk that is being added.
                     self._send_when_listening(question) if self._arbiter.name.endswith(COMING) else self._send(question)
                 )
                 return await future
@@ -81,6 +82,7 @@ class Driver:
                 return await self._send(question)
             except (FileNotFoundError, ConnectionError):
                 if asyncio.get_running_loop().time() - asked_at >= _SETTINGS_CHANGE_SECONDS:
+                    # This makes the supervisor start the disk process.
                     coming.note(self._run_dir, self._arbiter)
                 await asyncio.sleep(_RETRY_SECONDS)
 

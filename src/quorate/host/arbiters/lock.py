@@ -41,7 +41,7 @@ class LockAnswer(msgspec.Struct, frozen=True, kw_only=True):
     owner: str = ""
     token: _Number = 0  # the number of the grant; not the client's authentication token
     expires_in_ms: _Number = 0
-    epoch: _Number = 0
+    epoch: _Number = 0  # With `lineage`, the version of the configuration that the service has recorded.
     lineage: _Number = 0
     message: str = ""
 

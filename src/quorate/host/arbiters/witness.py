@@ -7,6 +7,10 @@ manager hangs reports nothing. For the options, see `model/arbiters.KIND_OPTIONS
 
 A response is trusted only if it is complete and matches the request (`Question`). Anything else gives the verdict
 `SILENT` (no answer) with the cause.
+
+Two things are called a token here. The one from `token_file` authenticates this node. The one in questions and answers
+is the number of a grant (a fencing token). `epoch` and `lineage` together identify the version of the configuration, so
+that the witness can refuse a node whose configuration is outdated.
 """
 
 from __future__ import annotations

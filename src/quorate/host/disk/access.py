@@ -231,7 +231,7 @@ def write_header(file: DiskFile, header: Header, keys: tuple[bytes, ...]) -> Non
 class DiskThread:
     """A thread that executes disk jobs one after another.
 
-    `take_results` returns (key, result or exception) for the finished jobs, and `wakeup_socket` becomes readable when
+    `outcomes` returns (key, result or exception) for the finished jobs, and the socket `readable` becomes readable when
     there are any. It is a daemon thread, so a hanging disk does not keep the process from exiting.
     """
 

@@ -1,19 +1,20 @@
-"""A node's disk process, one per quorum disk (an arbiter of kind "disk", which helps to decide which partition may run
-resources). It is the only writer of this node's slot on the disk.
+"""A node's disk process, one per quorum disk. A quorum disk is an arbiter of kind "disk": a shared disk that helps to
+decide which partition may run resources. This process is the only writer of this node's slot on the disk.
 
-It writes the disk heartbeat (`core/arbitration/disk`) and answers requests (`Question`) from the manager daemon on a
-socket. On a poison pill (`Letter`) it self-fences the node, whatever the manager does. While it is healthy, it updates
-a liveness timestamp (`stamp`) in shared memory for the watchdog. It is a separate process because a thread that hangs
-in disk I/O keeps its process alive even after SIGKILL, and the manager must be able to restart.
+It writes the disk heartbeat, and answers requests (`Question`) from the manager daemon on a socket. The state machine
+`DiskNode` in `core/arbitration/disk` makes the decisions. On a poison pill (`Letter`) the process self-fences the node,
+whatever the manager does. While it is healthy, it updates a liveness timestamp (`stamp`) in shared memory for the
+watchdog. It is a separate process because a thread that hangs in disk I/O keeps its process alive even after SIGKILL,
+and the manager must be able to restart.
 
 The main loop polls the disk thread, the sockets and the next timer, and runs every step of the state machine. An
 operation that the disk does not answer stays in flight. The loop continues, and so do the liveness updates as long as
 the state machine counts as healthy.
 
-Only one process of a node writes to a disk at a time. A new one waits until its predecessor has exited; the predecessor
-may have another arbiter name (for a disk that was being added) and another path to the same disk. A question about a
-different device is answered with SILENT (no decision), because the node may already have new settings while this
-process still has the old ones.
+Only one process of a node writes to a disk at a time, so a new one waits until its predecessor has exited. The
+predecessor may have used another path to the same disk, and another arbiter name: while a settings change adds a disk,
+its name has the suffix `COMING`. A question about a different device is answered with SILENT (no decision), because the
+node may already have new settings while this process still has the old ones.
 
 When the key file changes, the keys are reloaded and the disk's header is rewritten with them, so a key rotation needs
 no extra step for the disk.
@@ -221,10 +222,13 @@ class DiskService:
                 interval_ms=timing.interval_ms,
                 # leave time for the answer to reach the manager
                 timeout_ms=max(50, timing.timeout_ms * 9 // 10),
+                # how long the node stays healthy after it has checked for a poison pill
                 watch_ms=timing.watch_ms,
                 drift_ppm=timing.drift_ppm,
                 watchdog_ms=timing.watchdog_ms,
+                # the longest time from a poison pill until this node is off
                 death_ms=disk_timing.death_ms(timing),
+                # the time allowed for the self-fence command
                 end_ms=COMMAND_MS if self._settings.self_fence_command else 0,
             )
         )
@@ -316,6 +320,7 @@ class DiskService:
         watchdog = self._watchdog_liveness.read_all()
         is_armed = watchdog is not None and watchdog[2] == ARMED
         return disk.ManagerStatus(
+            # the nodes in the manager's view, one bit per slot
             sees=sum(1 << slot for slot in slots if slot is not None),
             majority=2 * sum(node.votes for node in members) > sum(node.votes for node in nodes),
             at=updated_at,
@@ -349,6 +354,7 @@ class DiskService:
             return
         reader = frames.FrameReader(FRAME_BYTES_MAX)
         self._clients[connection.fileno()] = (connection, reader)
+        # start the timeout for the client's first request
         self._deadlines.heard(connection.fileno(), reader, clock.now())
         self._poll.register(connection, select.POLLIN)
 
@@ -370,6 +376,7 @@ class DiskService:
         for question in questions:
             self._last_question_number += 1
             self._pending[self._last_question_number] = descriptor
+            # `party` is the arbiter's own settings, which a question carries during a settings change
             is_for_this_device = question.party is None or question.party.option("device") == self._arbiter.option(
                 "device"
             )

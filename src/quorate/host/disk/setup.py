@@ -29,7 +29,9 @@ from .access import BUFFER_BYTES, DiskError, DiskFile, QuorumDisk, open_disk, wr
 _SAMPLE_SECONDS = 1.5
 _SAMPLE_HEARTBEATS = 3
 _FOREIGN_SAMPLE_SECONDS = 6.0  # longer than the slowest heartbeat that the settings allow
-_BASE_TERM_SHIFT = 20  # so that the terms of a new disk exceed those of any earlier disk
+# A term numbers one choice of the disk's lease holder. A new disk's base term is the creation time shifted by this many
+# bits, so that its terms exceed those of any earlier disk.
+_BASE_TERM_SHIFT = 20
 
 
 def active_slots(disk: QuorumDisk, sleep: Callable[[float], None] = time.sleep) -> list[int]:
@@ -115,7 +117,7 @@ def reset_slot(
             raise DiskError(f"{path}: has no slot for node {node}; give it one with `quorate disk init --add`")
         if slot in active_slots(disk, sleep):
             raise DiskError(f"{path}: the slot of node {node} is being written: stop quorate there first")
-        newest_decided = max(
+        newest_decided = max(  # `decided` is the highest term whose lease holder is known
             (record.decided for record in disk.read_records() if isinstance(record, Record)), default=0
         )
         _write_slots(disk.file, disk.header, [slot], newest_decided)

@@ -45,8 +45,8 @@ class Carriers:
     def faults(self, now: int) -> tuple[tuple[str, str], ...]:
         """Return (link, cause) for each link whose NIC cannot send.
 
-        The NICs are polled at most twice a second, or sooner after a call of `on_interface_changed`. Between polls the
-        result is empty.
+        The NICs are polled at most twice a second, or sooner after a call of `changed`. Between polls the result is
+        empty.
         """
         if now < self._next_poll_at or not self._links:
             return ()
@@ -73,9 +73,9 @@ def fault_of(address: str) -> str:
 
 
 def _check_nic(address: str) -> tuple[str, bool]:
-    """Return the NIC's fault as `nic_fault` does, and whether the fault is a missing carrier."""
+    """Return the NIC's fault as `fault_of` does, and whether the fault is a missing carrier."""
     try:
-        nic = card_of(address)
+        nic = card_of(address)  # the name of the interface that has this address
         state = state_of(nic) if nic else None
     except ProbeError:
         return "", False

@@ -1,6 +1,6 @@
-"""The engine process on top of Corosync. The engine gives the manager (the daemon that runs resources) membership and
-ordered messages. This module connects the state machine `CorosyncGroup` (`core/corosync`) to the library handles, the
-timers and the manager's socket.
+"""The engine process on top of Corosync. The engine gives the manager (the daemon that runs resources) views
+(membership lists) and ordered messages. This module connects the state machine `CorosyncGroup` (`core/corosync`) to the
+library handles, the timers and the manager's socket.
 
 The manager uses the same socket and the same messages as with quorate's own engine. This process is lightweight and
 always drains Corosync, because Corosync grows without bound if a client does not. Whatever the manager does not read is
@@ -8,6 +8,9 @@ buffered here up to a limit, beyond which the manager counts as gone.
 
 Corosync itself is a separate program (see `corosync_process`). While it is not running, this process waits for it. When
 it dies, the manager is notified at once that it has no engine, and all handles are recreated.
+
+`Agreed` holds the settings on which the cluster has agreed, and their `epoch` is their version number. The manager
+passes new ones to the engine with `Reconfigure`.
 """
 
 from __future__ import annotations
@@ -63,6 +66,7 @@ _PEER_WAIT_NS = 30 * SECOND  # after this time, a node that has not joined is lo
 _FIRST_WAIT_NS = 15 * SECOND  # after this time, an unresponsive Corosync is logged
 # the stack size of the thread that reconfigures Corosync; all memory of this process is locked
 STACK_BYTES = 256 * 1024
+# codes of reports that a connected manager logs too, so they are logged here only at debug level
 _LOGGED_BY_MANAGER = frozenset({"view", "paused"})
 
 
@@ -89,6 +93,7 @@ class CorosyncEngine:
         self._timers = Timers()
         self._events: list[interface.Event] = []
         self._poll = select.epoll()
+        # serves the process groups of applications
         layer = GroupLayer(NodeId(node_settings.node_id), {NodeId(node.id): node.name for node in node_settings.nodes})
         stall_ns = node_settings.manager_stall_ms * MILLISECOND
         self._local_socket = LocalSocket(self._poll, listener, stamp, stall_ns, layer, self, log)

@@ -1,10 +1,20 @@
 """The process of quorate's own engine, which replaces Corosync: sockets, encryption and timers around the state machine
 `HeartbeatEngine` (`core/messaging`).
 
-The engine provides heartbeats, membership views and ordered messages, and must be on time under any load. It has its
-own epoll loop instead of asyncio, with few objects, no garbage to collect and few imports. It runs with real-time
-scheduling and locked memory, and owns all links and the key. The manager (the daemon that runs resources) talks to it
-over a Unix socket (root or the same user only), using the messages of `model/engine/group`.
+Terms:
+- manager: the daemon that runs resources. It is the engine's main client.
+- view: an agreed membership list. The view counter numbers the views, and is kept on disk across restarts.
+- incarnation: the random ID of one run of a node's engine. A peer's incarnation is admitted once it has proved to be
+  live by answering a challenge.
+- key epoch: the generation number of a cluster key. The `epoch` of the agreed cluster settings (`Agreed`) is a
+  different thing: their version number.
+- watchdog feeder: the process that keeps the watchdog from resetting the node. The engine publishes lease renewals for
+  it.
+
+The engine provides heartbeats, views and ordered messages, and must be on time under any load. It has its own epoll
+loop instead of asyncio, with few objects, no garbage to collect and few imports. It runs with real-time scheduling and
+locked memory, and owns all links and the key. The manager talks to it over a Unix socket (root or the same user only),
+using the messages of `model/engine/group`.
 
 One iteration of the loop drains the links, reads from the manager, passes all of that to the state machine with one
 timestamp, fires the timers, and writes the results. Each step has a budget per iteration, so that none can starve the
@@ -13,10 +23,6 @@ heartbeat.
 A manager that does not drain its socket, or whose liveness timestamp is too old, counts as absent. On an error at
 startup the process exits with a one-sentence message (exit code 78 for the configuration, 71 for the machine). One
 working link is enough to start; the others are retried.
-
-An incarnation is the random ID of one run of a node's engine, and a key epoch is the generation number of a cluster
-key. The watchdog feeder is the process that keeps the watchdog from resetting the node; the engine publishes lease
-renewals for it.
 """
 
 from __future__ import annotations
@@ -74,6 +80,7 @@ _NONCE_BITS = 63
 _PROBLEM_KINDS_MAX = 256
 # the stack size of the thread that writes the view counter; all memory of this process is locked
 _STACK_BYTES = 256 * 1024
+# codes of reports that a connected manager logs too
 _LOGGED_BY_MANAGER = frozenset({"link-up", "link-down", "view", "proposing", "diagnosis", "paused"})
 
 
@@ -119,6 +126,7 @@ class EngineProcess:
         self._reported_key_state: group.KeyState | None = None
         self._timers = Timers()
         self._events: list[interface.Event] = []
+        # reassembles fragmented packets; `parts` is the fragmentation module
         self._assembler = parts.Assembler()
         # the second of the last report, by (code, peer, link number)
         self._problem_reported_at: dict[tuple[str, NodeId | None, int], int] = {}
@@ -135,7 +143,7 @@ class EngineProcess:
         self._iteration_ended_at = 0
         self._poll_timeout_ns = 0
         self._signal_socket: socket.socket | None = None
-        self._netlink = interface_news()
+        self._netlink = interface_news()  # becomes readable when an interface or address changes
         if self._netlink is not None:
             self._poll.register(self._netlink.fileno(), select.EPOLLIN)
 
@@ -404,7 +412,7 @@ class EngineProcess:
             self._links.reconfigure(make_links(self._pending_settings, config.node), now)
             self._pending_settings = None
         self._adopt_configuration(config)
-        if self._engine.is_settled:
+        if self._engine.is_settled:  # the state machine has finished with the previous settings
             self._links.finish_reconfiguration(now)
             self._resend_changed_problem(now)
 
@@ -544,7 +552,7 @@ class EngineProcess:
         self._assembler.expire(now)
         for link, cause in self._links.carriers.faults(now):
             self._enqueue(interface.LinkFault(link=link, cause=cause))
-        for link, has_carrier in self._links.carriers.turns():
+        for link, has_carrier in self._links.carriers.turns():  # the carrier changes since the last call
             self._enqueue(interface.CarrierChanged(link=link, has_carrier=has_carrier))
         if self._rotation.is_in_progress and now >= self._keys_check_at:
             self._check_keys(now)
@@ -641,6 +649,7 @@ class EngineProcess:
                 target=self._write_counter, args=(effect.value, previous_writer), daemon=True
             )
             self._counter_writer.start()
+        # a view depends on the stored value, so wait for the write
         if effect.is_used and self._counter_writer is not None:
             self._counter_writer.join()
 
@@ -654,7 +663,7 @@ class EngineProcess:
 
 
 def run(node_settings: settings.Settings, tolerant: bool) -> int:
-    """Run the engine until SIGTERM. Returns the exit code."""
+    """Run the engine until SIGTERM, and return the exit code. With `tolerant`, start even if no link can be opened."""
     for table_name in ("flaws", "keys"):
         # load the message tables now: the key file is reloaded at run time, when no other file may be read
         table(LANGUAGES[0], table_name)

@@ -128,6 +128,7 @@ class LinkSet:
         to_open = []
         for link in links:
             old_link = old_links.get(link.number)
+            # `adopt` keeps the socket and takes on the new settings, if it can
             if old_link is not None and old_link.fileno() >= 0 and old_link.adopt(link):
                 self._current[link.number] = old_links.pop(link.number)
             else:
@@ -150,7 +151,7 @@ class LinkSet:
             for link in links:
                 self._unwatch(link)
         for link in self._current.values():
-            link.settle()
+            link.settle()  # stop accepting what only the previous settings allowed
         for number in list(self._reopen_at):
             self._open(self._current[number], now)
         self._rebuild_indexes()

@@ -262,6 +262,7 @@ class LocalSocket:
         )
         self._connections[connection.descriptor] = connection
         self._poll.register(connection.descriptor, select.EPOLLIN)
+        # start the timeout for the first message
         self._deadlines.heard(connection.descriptor, connection.reader, now)
         same_trust_count = sum(1 for other in self._connections.values() if other.is_trusted == is_trusted)
         if same_trust_count > (2 * CONNECTIONS_MAX if is_trusted else CONNECTIONS_MAX + _EXCESS_CONNECTIONS_MAX):
@@ -292,6 +293,7 @@ class LocalSocket:
         try:
             for frame in connection.reader.feed(data):
                 self._on_frame(connection, frame, now)
+            # `reader.held` is the size of the incomplete message
             if connection.state != "manager" and connection.reader.held > _PROGRAM_FRAME_MAX:
                 raise ValueError(f"more than {_PROGRAM_FRAME_MAX} bytes")
         except (frames.FrameTooLong, ValueError) as error:  # decoding errors are ValueErrors

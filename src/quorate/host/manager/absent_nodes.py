@@ -22,7 +22,7 @@ from quorate.model.settings import NetworkLink, SerialLink, Settings
 
 from .own_attributes import OwnAttribute
 
-ECHO_TIMEOUT_SECONDS = 1.0
+ECHO_TIMEOUT_SECONDS = 1.0  # how long to wait for a ping reply
 PROBE_INTERVAL_SECONDS = 1.5
 REFUSAL_LIFETIME_NS = (
     3 * SECOND
@@ -88,6 +88,7 @@ class AbsentNodeWatch:
         """Start watching. `previous` is the instance for the previous settings, whose state is taken over."""
         if previous is not None:
             self._members, self._links_up, self._attribute = previous._members, previous._links_up, previous._attribute
+            # make the attribute be published again, even if its value is unchanged
             self._attribute.forget()
         self._task = asyncio.get_running_loop().create_task(self._watch())
 
@@ -141,7 +142,7 @@ class AbsentNodeWatch:
             return
         if signs and self._now() >= self._published_at + REPUBLISH_NS:
             self._published_at = self._now()
-            self._attribute.forget()
+            self._attribute.forget()  # publish the signs again, even if they are unchanged
         self._attribute.publish(encode_signs(signs))
 
     async def _collect_signs(self, absent_nodes: Collection[str]) -> Iterator[SignOfLife]:

@@ -1,10 +1,22 @@
-"""The manager process, `quorated`, which does the work of Pacemaker's daemons: an asyncio loop that passes events to
-the I/O-free state machine `Manager` (the core, `core/manager`) and executes the effects (I/O requests) that it returns.
+"""The manager process, `quorated`, which does the work of Pacemaker's daemons.
 
-It uses asyncio because it waits for agents (processes, D-Bus) and many clients at once, and nothing here has to be as
-punctual as a heartbeat. Slow work happens elsewhere: fsync in the storage thread, scheduling in the worker process, and
-heartbeats and membership in the engine process. The watchdog feeder is a further process, which keeps the watchdog from
-resetting the node.
+It is an asyncio loop that passes events to the I/O-free state machine `Manager` (the core, `core/manager`) and executes
+the effects (I/O requests) that the core returns. It uses asyncio because it waits for agents (processes, D-Bus) and
+many clients at once, and nothing here has to be as punctual as a heartbeat. Slow work happens elsewhere: fsync in the
+storage thread, scheduling in the worker process, and heartbeats and membership in the engine process.
+
+Terms:
+- engine: the process that provides views (membership lists) and ordered messages: quorate's own, or Corosync.
+- feeder: the process that keeps the watchdog from resetting the node. Its terms are the conditions under which it may
+  do so.
+- arbiter: an external tie-breaker, such as a quorum disk or a witness.
+- guard: a wrapper that disables an optional part of this process, such as alerts, after an internal error in that part.
+- local check: a check of this node whose result is published as a node attribute. Its `forget` makes it publish the
+  result again.
+- facts: what a restarted manager must know about the previous one. They are kept in the run directory.
+- promise: this node's stored commitment to accept nothing from an older epoch of the replicated log, like Raft's
+  current term. The promise table is a different thing: it records the nodes' promises to self-fence.
+- fork: a saved configuration that the cluster did not choose after a split.
 
 The loop updates a liveness timestamp in shared memory every 250 ms. If it stalls for too long, the engine reports the
 manager as absent and the supervisor (the node's parent process) kills it. No iteration of the loop takes longer than
@@ -13,7 +25,8 @@ manager as absent and the supervisor (the node's parent process) kills it. No it
 Events are queued and handled one at a time. The effects of an event are executed in order, before the next event.
 
 Exit codes: 0 the node has left the cluster (the whole stack may stop), 1 this manager cannot continue (the supervisor
-restarts it), 70 internal error, 75 the node had to self-fence but is still up, 78 configuration error.
+restarts it), 3 the node has left but services may still be running, 70 internal error, 75 the node had to self-fence
+but is still up, 78 configuration error.
 """
 
 from __future__ import annotations
@@ -88,7 +101,7 @@ EXIT_SELF_FENCE = 75
 EXIT_CONFIGURATION = 78
 _EVENTS_PER_BATCH = 200
 _BATCH_TIME_LIMIT_NS = LIVENESS_INTERVAL_NS
-_LAST_WRITES_SECONDS = 10.0
+_LAST_WRITES_SECONDS = 10.0  # how long an exit waits for pending disk writes
 _SELF_FENCE_ACTIONS = ("reboot", "off")
 
 
@@ -172,6 +185,7 @@ class Daemon:
         self._link_watch = LinkDiagnoser(local_settings, self._report)
         self._absent_nodes = AbsentNodeWatch(local_settings, self.post)
         self._icmp_refusals = IcmpRefusalListener(local_settings, self._receive_engine_event)
+        # checks that this node resets when a fence device revokes its disk access
         self._disk_guard = DiskGuardCheck(self.post)
         self._feeder = FeederClient(paths, self.post)
         self._watchdog = WatchdogCheck(paths.run, self.post) if local_settings.watchdog.device else None
@@ -377,6 +391,7 @@ class Daemon:
             self._icmp_refusals.start()
 
     def _switch_engine(self, effect: effects.SwitchEngine) -> None:
+        # `meet_by` is the deadline for the nodes to rejoin on the new engine
         self._meeting.begin([node.id for node in self._settings.nodes], effect.meet_by)
         self._settings_follower.switch_engine(effect)
 
@@ -419,6 +434,7 @@ class Daemon:
         )
         for effect in effect_list:
             if is_self_fencing and isinstance(effect, effects.Report):
+                # `at_once` waits only briefly for the call
                 at_once(functools.partial(self._perform, effect))
             else:
                 self._perform(effect)
@@ -431,9 +447,11 @@ class Daemon:
                 self._timers.set(effect.name, effect.at)
             case effects.CancelTimer():
                 self._timers.cancel(effect.name)
+            # the core leaves the list of network problems for this process to fill in
             case effects.Answer(answer=protocol.TroublesReply() as empty_reply):
                 problems = self._network_problems.current(clock.now())
                 self._ipc.answer(effect.client, msgspec.structs.replace(empty_reply, problems=problems))
+            # client numbers from here on belong to remote nodes
             case effects.Answer() if effect.client >= remote.FIRST_CLIENT:
                 self._remote_connections().answer(effect.client, effect.answer)
             case effects.Answer():
@@ -496,6 +514,7 @@ class Daemon:
         if effect.how != "left" and not self._stop_signal_count:
             self._finish(EXIT_RESTART)
         else:
+            # `is_emptied` means that the node's services were stopped
             self._finish(EXIT_LEFT if effect.is_emptied else EXIT_NOT_DRAINED)
 
     def _finish(self, code: int) -> None:
@@ -684,7 +703,9 @@ def run(local_settings: settings.Settings) -> int:
     file_settings = _load_file_settings(local_settings, log)
     configuration = msgspec.structs.replace(
         manager_configuration(file_settings),
+        # quorate.toml still matches the agreed settings from which it was written
         is_file_written=matches_agreed(file_settings),
+        # a local edit of quorate.toml that a cluster-wide change has superseded
         obsolete_edit=load_agreed(paths.state, SUPERSEDED_FILE),
         engine_change=load_engine_switch(paths.state),
     )

@@ -30,7 +30,7 @@ class DisabledPartsReport:
     ) -> None:
         self._guards, self._post, self._log = guards, post, log
         self._attribute = OwnAttribute(optional_parts.ATTRIBUTE, post, private=True)
-        self._has_view = False
+        self._has_view = False  # set at the first membership change; nothing is published before it
         guards.on_fault = self._on_fault
 
     def forget(self) -> None:

@@ -30,6 +30,7 @@ class FencingRecord:
         """
         if code == "fencing-refuted":
             reason = f"{fields.get('device', '')}: {RAN_ON}"
+            # "fencing-refuted" means that the node kept running although the device had reported success
             self._write(
                 encode_record(
                     with_outcome(

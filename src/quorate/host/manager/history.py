@@ -1,8 +1,11 @@
-"""The long-term history of the configuration: everything that the manager stored as its state, kept for months, whereas
-the state directory keeps only ten generations.
+"""The long-term history of the configuration. It keeps everything that the manager stored as its state for months,
+whereas the state directory keeps only ten generations.
 
-A record is either a whole configuration or one change. A lineage identifies one history of the configuration, a
-position is a point in it, and a fork is a configuration that the cluster did not choose after a split.
+Terms:
+- record: either a whole configuration (`HistorySnapshot`) or one change (`HistoryStep`).
+- lineage: a stretch of the replicated log, comparable to a Raft term.
+- position: a point in a lineage.
+- fork: a configuration that the cluster did not choose after a split.
 
 The storage thread writes the history after the state itself is durable. Nothing here is flushed, because after a power
 failure the next start stores the whole configuration again. The history is bounded by the total size and by the age of

@@ -45,7 +45,7 @@ class NetworkProblems:
             self._forget((f"wire-{link_faults.NOT_OPEN}", "", link))
         elif code == group.MTU_RESTORED:
             self._forget((f"wire-{fields['ended']}", peer, link))
-        elif code == "address-single":
+        elif code == "address-single":  # this node's address is no longer used by another machine
             self._problems.pop(("own", "", link), None)
         elif code.startswith(("wire-", "cause-")):
             subject = "own" if code == "cause-own-address-twice" else "cause" if code.startswith("cause-") else code
@@ -99,6 +99,7 @@ class LinkFaultsReport:
         )  # A new manager knows no fault before the engine has repeated its diagnoses.
 
     def forget(self) -> None:
+        """Publish the attribute again at the next check, because the cluster may have lost it."""
         self._attribute.forget()
 
     def check(self, now: int) -> None:

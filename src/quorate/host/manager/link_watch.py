@@ -144,6 +144,7 @@ class LinkDiagnoser:
     async def _collect_evidence(self, peer: str, link: NetworkLink, path: _PathState) -> LinkEvidence:
         local_address, peer_address = link.addresses[self._settings.node], link.addresses[peer]
         try:
+            # the name of the interface that has this address
             nic = await asyncio.to_thread(interface.card_of, local_address)
             if not nic or interface.state_of(nic).has_carrier is not True:
                 return LinkEvidence(is_heard=path.is_up, carrier=False)

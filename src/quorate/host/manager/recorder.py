@@ -1,9 +1,9 @@
 """Records the events that the manager's state machine receives, for `quorate replay`, in a ring of files in the state
 directory.
 
-The event loop only puts events into a queue. A thread encodes and writes them once a second. Every file begins with an
-`RecordingHeader`, a header with a checkpoint of the manager's state. When the thread reports that the current file is full, the
-loop takes the next checkpoint between two events.
+The event loop only puts events into a queue. A thread encodes and writes them once a second. Every file begins with a
+`RecordingHeader`, which contains a checkpoint of the manager's state. When the thread reports that the current file is
+full, the loop takes the next checkpoint between two events.
 
 Nothing depends on the recording, so any failure stops it with one warning. It resumes when the disk has room for a full
 ring again. Events that produce a log message above level info are flushed to disk at once. In quiet periods, a power

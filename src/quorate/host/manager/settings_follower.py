@@ -2,7 +2,7 @@
 
 The settings are stored, and the components that were built from the previous ones are recreated. The core (the
 manager's state machine) notifies the engine (the membership and messaging process), and the node's other processes
-discover the change themselves (`host/supervisor/children`).
+discover the change themselves (`supervisor/children`).
 
 quorate.toml is polled every few seconds. If it was edited, its content is passed to the core. The agreed settings from
 which it was last written are stored too, so a file that is only about to be rewritten does not count as edited.

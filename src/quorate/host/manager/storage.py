@@ -1,18 +1,23 @@
-"""The manager's persistent state: generations of the configuration, a journal of the changes since the latest, and the
-promised epoch.
+"""The manager's persistent state: generations of the configuration, a journal of the changes since the latest
+generation, and the promised epoch.
 
-The promise is this node's durable commitment to accept nothing from an older epoch, like Raft's current term. A lineage
-identifies one history of the configuration, and a position is a point in it. A fork is a configuration that the cluster
-did not choose after a split. The promise table is a separate thing: it records the nodes' promises to self-fence.
+Terms:
+- generation: a numbered copy of the whole CIB.
+- epoch: a number in the replication protocol that only grows, comparable to a Raft term number.
+- promise: this node's durable commitment to accept nothing from an older epoch, like Raft's current term.
+- lineage: a stretch of the replicated log, identified by an epoch. A position is a point in a lineage.
+- fork: a configuration that the cluster did not choose after a split.
+- promise table: a record of the nodes' promises to self-fence. It has nothing to do with the promise above.
 
 The directory holds `cib-N.xml` (the CIB with a trailer of version and checksum), `journal-N` (the records since
 generation N), `promise`, `forks/` and `lock`. When a call returns, its data is durable. The data of an interrupted call
 is either complete or absent. A damaged generation is skipped in favour of the previous one, plus the journals that
 still follow from that. The damaged file is kept under another name and reported in `StoredState.report`.
 
-When to save, and what a position means, is decided elsewhere. Two rules of the replicated log apply here nevertheless.
-A promise never decreases: if damage may have lost one, a gap is added, since epochs only need to grow. And a lineage is
-claimed only if every byte that belonged to it is present.
+When to save, and what a position means, is decided elsewhere. Two rules of the replicated log apply here nevertheless:
+* A promise never decreases. If damage may have lost one, `PROMISE_GAP` is added to the highest known epoch. Skipping
+epochs is safe, because they only need to grow.
+* The loaded state is reported as part of a lineage only if every byte that belonged to that lineage is present.
 """
 
 from __future__ import annotations
@@ -145,7 +150,7 @@ class Storage:
         if not records:
             return
         if self._append_error:
-            raise StorageError(self._append_error)
+            raise StorageError(self._append_error)  # Raise the error of the failed append again.
         try:
             self._append(records)
         except StorageError as failure:
@@ -194,6 +199,7 @@ class Storage:
         """
         try:
             if binds_release:
+                # mark the state directory as unusable by earlier releases
                 self._retry_with_reserve(lambda: state_format.set_bound(self.directory.parent, is_bound=True))
             self._write_atomically(PROMISE_TABLE_FILE, data)
             if not binds_release:

@@ -37,7 +37,7 @@ async def holders(
 ) -> frozenset[str]:
     """Return the MACs that claim `address`, excluding this machine's own.
 
-    With `include_local`, only the MAC of the sending NIC is excluded. With `stop_at_first`, return at the first reply.
+    With `include_local`, only the MAC of the sending NIC is excluded. With `until_first`, return at the first reply.
     Raises ProbeError if the address is not on one of this machine's networks, or the socket cannot be opened.
     """
     if not interface_name:

@@ -1,9 +1,10 @@
 """Collects a node's facts about a set of services, for the readiness check: could this node start them?
 
-`python -m quorate.host.readiness.look` reads a request from standard input and writes a `Readiness` report. A
+`python -m quorate.host.readiness.look` reads a request (`Look`) from standard input and writes a `Readiness` report. A
 `Candidate` is one service to check, and a `Fact` is one observation (kind, name, value, origin) that can be compared
-between nodes. `say` creates a localized message. The check changes nothing. It is a separate process with a low
-priority, so that it delays nothing else.
+between nodes. A `PathFinder` collects the paths that a service uses. `say` creates a localized message.
+
+The check changes nothing. It is a separate process with a low priority, so that it delays nothing else.
 """
 
 from __future__ import annotations
@@ -46,6 +47,7 @@ OCF_BINARIES_FILE = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
 def collect_readiness(request: Look) -> Readiness:
     """Collect the facts about the request's candidates. If `request.also` is set, collect only the items that it names."""
     started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
+    # `marks` are the node's own names and addresses, which are expected to differ between nodes
     digester = FileDigester(request.salt, request.marks)
     if request.also:
         reports = {
@@ -110,6 +112,7 @@ def _service_report(
     service_facts += parent_directory_facts(path_finder, disks, digester)
     programs = tuple(_programs(path_finder, candidate))
     service_facts += _agent_facts(candidate)
+    # `no_secret` is the reason why a secret parameter has no value on this node
     service_facts += (Fact("secret", candidate.id, candidate.no_secret),) if candidate.no_secret else ()
     service_facts += _required_binary_facts(candidate)
     local_files = [path for path in path_finder.paths if file_type(path) == "file" and not is_below(path, disks)]

@@ -147,7 +147,7 @@ def space_facts(directories: Iterable[str]) -> Iterator[Fact]:
             continue
         checked_devices.add(device)
         if filesystem.f_flag & os.ST_RDONLY:
-            yield Fact("room", directory, "read-only")
+            yield Fact("room", directory, "read-only")  # a "room" fact is about free space
         elif filesystem.f_blocks and filesystem.f_bavail * filesystem.f_frsize < min(
             _LOW_SPACE_BYTES, filesystem.f_blocks * filesystem.f_frsize * _LOW_SPACE_FRACTION
         ):

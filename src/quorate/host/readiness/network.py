@@ -136,6 +136,7 @@ def address_facts(agent: str, parameters: Mapping[str, str], interfaces: Sequenc
     a link.
     """
     if nic := parameters.get("nic", "").partition(":")[0]:
+        # a "card" fact is about a NIC
         yield Fact("card", nic, _link_state([candidate for candidate in interfaces if candidate.name == nic]), "nic")
     if agent not in ADDRESS_AGENTS:
         return
@@ -163,6 +164,7 @@ def address_facts(agent: str, parameters: Mapping[str, str], interfaces: Sequenc
 def default_route_facts() -> Iterator[Fact]:
     """Yield whether there is a default route, which clients in other networks need."""
     routes = output(["ip", "-o", "route", "show", "default"]).strip()
+    # a "way-out" fact is about the default route
     yield Fact("way-out", "default", "present" if routes else "")
 
 

@@ -131,7 +131,7 @@ def package_facts(
         return
     owner_of = owning_packages(dict.fromkeys((*programs, *files)))
     for path, name in owner_of.items():
-        yield Fact("from", path, name)
+        yield Fact("from", path, name)  # a "from" fact names the package that owns a path
     for name in with_dependencies(owner_of.values(), installed_packages):
         yield Fact("package", name, installed_packages[name].version)
         if installed_packages[name].state[1:2] in _UNFINISHED_STATES:
@@ -151,5 +151,5 @@ def _damaged_files(names: tuple[str, ...]) -> Iterator[Fact]:
             continue
         if match["marks"] == "missing":
             yield Fact("damaged", match["path"], "missing")
-        elif "5" in match["marks"]:
+        elif "5" in match["marks"]:  # the file's checksum differs
             yield Fact("damaged", match["path"], "changed")

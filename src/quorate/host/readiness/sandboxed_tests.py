@@ -265,6 +265,7 @@ def _validate(candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, .
             raise
     yield Fact("agent-says", candidate.agent, _format_result(result.code, result.out))
     if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
+        # a "made" fact is a directory that the agent created in the sandbox
         yield from (Fact("made", path, "made") for path in result.created)
 
 

@@ -36,7 +36,7 @@ PENDING_REQUESTS_MAX = 256  # unanswered requests per remote node
 CALLER_CHARACTERS_MAX = (
     64 * 1024
 )  # limit on a remote caller's user and group names, because all members store who made a change
-_KEEPALIVE = remote.encode(remote.Poke())
+_KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
 _RC_PERMISSION, _RC_BUSY = 4, 11
 Post = Callable[[events.Outer], None]
 
@@ -97,6 +97,7 @@ class Calls:
             keys = remote_key_of(self._settings, node)
             link = await self._connect(self._resolve_address(effect), keys)
         except (LinkBroken, AuthKeyError) as error:
+            # `call` identifies this connection attempt
             self._post(events.RemoteLost(node=node, call=effect.call, cause=str(error)))
             return
         self._links[node] = link
@@ -134,6 +135,7 @@ class Calls:
 
         A container without its own address is reached at its host, and this way the host's name need not be in DNS.
         """
+        # `is_of_machine` means that the address may be the name of a container's host
         if not effect.is_of_machine:
             return effect
         links = (link for link in self._settings.links if not isinstance(link, SerialLink))
@@ -181,6 +183,7 @@ class Calls:
 
     def _on_remote_request(self, link: RemoteLink, node: str, question: remote.Question) -> None:
         request, refusal = question.request, None
+        # `rights.OPEN` are the requests that a remote node may send
         if not isinstance(request, rights.OPEN):
             refusal = (
                 _RC_PERMISSION,

@@ -94,7 +94,7 @@ KEY_FILE = "/etc/quorate/remotekey"
 RUN_DIR = "/run/quorate"
 SOCKET = "manager.sock"  # where commands expect the cluster's socket
 UNAUTHENTICATED_MAX = 16  # connections
-_KEEPALIVE = remote.encode(remote.Poke())
+_KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
 _CHECK_INTERVAL_S = 5.0  # time between checks for stuck clients
 _RC_DISCONNECTED = 102
 _NO_CLIENT = 0  # a client number that is never assigned
@@ -109,6 +109,7 @@ class Daemon:
         self._log = log
         self._node = RemoteNode(name, boot_id or clock.boot_id(), os.urandom(8).hex(), __version__)
         self._timers = LoopTimers(lambda name: self._handle(events.TimerFired(name=name)))
+        # what a restarted daemon must know about its previous run
         self._facts_file = run_dir / "remote.facts"
         self._secrets = SecretStore(run_dir / "secrets")
         variables = {"QUORATE_RUN": str(run_dir)}
@@ -123,7 +124,7 @@ class Daemon:
             "error", optional_parts.LOG_CODE, {"part": part, "error": error}
         )
         self._agents = AgentRunner(asyncio.get_running_loop(), self._handle, settings, self._guards["events"])
-        self._session: RemoteLink | None = None
+        self._session: RemoteLink | None = None  # the connection to the current host
         self._connection_tasks: dict[
             asyncio.Task[None], str
         ] = {}  # oldest first; the peer's address, or "" once it is authenticated
@@ -258,7 +259,7 @@ class Daemon:
     async def _run_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = _address_of(writer)
         try:
-            link = await answer(reader, writer, self._load_keys())
+            link = await answer(reader, writer, self._load_keys())  # performs the handshake
             link.send(remote.encode(self._node.greeting))
             first_message = remote.decode_to_remote(await link.receive(GREETING_S, GREETING_BYTES_MAX))
         except (LinkBroken, AuthKeyError, msgspec.MsgspecError) as error:

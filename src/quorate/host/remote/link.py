@@ -53,8 +53,8 @@ def _secret(key: AuthKey) -> handshake.Secret:
 
 # a running machine accepts at once, however busy it is; a short timeout soon reaches one that comes back
 CONNECT_TIMEOUT_S = 2.0
-GREETING_S = 5.0
-GREETING_BYTES_MAX = 64 * 1024
+GREETING_S = 5.0  # the time allowed for the handshake, and for the first message after it
+GREETING_BYTES_MAX = 64 * 1024  # the size limit of that first message
 KEEPALIVE_S = 1.0  # time between keepalives
 IDLE_TIMEOUT_S = 5.0  # after this much silence the peer is considered lost
 FRAME_BYTES_MAX = protocol.FRAME_BYTES_MAX + 4096  # a command's answer is the longest message

@@ -41,8 +41,12 @@ class CleanupResult(msgspec.Struct, frozen=True, kw_only=True):
 class ProcessCleanup:
     """Kills the remaining processes of one service, and calls `on_done` once.
 
-    `find` returns the service's processes, given those that were seen earlier. `describe` returns the facts about them.
-    `worker_programs` are the programs of main processes that had died before the stop.
+    - `find` returns the service's processes, given those that were seen earlier. `describe` returns the facts about
+      them.
+    - `own_programs` are the names of the service's own programs.
+    - `worker_programs` are the programs of main processes that had died before the stop. A remaining process that runs
+      one of them is taken to have nothing to save.
+    - `limit_s` is the time that is left of the stop's timeout.
     """
 
     def __init__(

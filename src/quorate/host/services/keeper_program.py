@@ -301,6 +301,7 @@ def main() -> None:
     roots = children(os.getpid())
     if is_inside:
         move_out_of_sessions(roots, group)
+    # "first" lists the main processes
     write_record(record_path, {"first": [entry for pid in roots if (entry := describe_process(pid))]})
     exit_like_agent(code)
 

@@ -43,7 +43,8 @@ class KnownProcesses:
         self._definition_checksums: dict[str, int] = {}
         # the highest ancestor of each process, as of the last survey
         self._roots: dict[str, dict[Process, Process]] = {}
-        self._died_before_stop: dict[str, set[str]] = {}  # the programs of main processes
+        # by service, the programs of the main processes that had exited when the stop began
+        self._died_before_stop: dict[str, set[str]] = {}
         # the main process that each pid file has named, by path
         self._pid_files: dict[str, dict[str, Process]] = {}
         # the control groups of main processes that were started manually
@@ -160,6 +161,9 @@ class KnownProcesses:
         self._records.remove(service)
 
     def survey(self, service: str, extra: Collection[Process] = ()) -> Survey:
+        """Return a snapshot of the service's live processes. `extra` are further processes that are known to belong to
+        it.
+        """
         known_processes = (
             *self.main_processes(service),
             *self._roots.get(service, ()),
@@ -178,7 +182,9 @@ class KnownProcesses:
     ) -> list[ServiceProcess]:
         """Return the facts about a service's living processes, and about its main processes that have exited.
 
-        `supervisors` are the processes below which one has crashed. `own_names` are those of `ServiceDefinition.programs`."""
+        `supervisors` are the service's processes that had a descendant crash. `own_names` are the names of the
+        service's own programs (`ServiceDefinition.programs`).
+        """
         sessions = self._sessions.get(service, {})
         groups = (
             self.main_processes(service),

@@ -35,9 +35,10 @@ class LeftRunning:
         # the topmost processes: those whose parent is not left running too
         self.roots: dict[str, tuple[Process, ...]] = {}
         self.on_change: Callable[[], None] = lambda: None
+        # `groups` manages the control groups of the services.
         self._loop, self._file, self._groups, self._is_started = loop, file, groups, is_started
         self._processes: dict[str, tuple[Process, ...]] = {}
-        self._stored: dict[str, tuple[Process, ...]] = {}
+        self._stored: dict[str, tuple[Process, ...]] = {}  # what the file holds now
         self._is_polling = False
         self._is_closed = False
 
@@ -85,6 +86,7 @@ class LeftRunning:
                     self._groups.remove(service)
         if roots != self._stored:
             with contextlib.suppress(OSError):
+                # `run_reserve` keeps spare files for a full /run. With `recycles`, the replaced file becomes a spare.
                 run_reserve.write(self._file, msgspec.json.encode(roots), 0o600, recycles=True)
                 self._stored = roots
         if self._processes and not self._is_polling:

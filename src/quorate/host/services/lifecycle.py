@@ -1,10 +1,16 @@
 """Follows this node's services (resources) through their actions: what a start, a monitor, a probe and a stop mean for
-their processes. The agent runner calls it.
+their processes. The agent runner calls it. Nothing here can fail an action: a service whose processes are unknown is
+still run.
 
-A service's main processes are those that an action left running and whose parent is not part of the service. A wrapper
-process around the agent, the keeper (`keeper_program`), reports them after a start. The module `known` holds them,
-`exits` watches them, and `clearing` kills what a stop leaves. Nothing here can fail an action: a service whose
-processes are unknown is still run.
+Terms:
+- main process: a process that an action left running and whose parent is not part of the service.
+- keeper: the wrapper process around an agent (`keeper_program`). It reports the main processes after a start.
+- manager: quorate's main daemon, in which this code runs.
+- group: the control group of a service.
+- survey: a snapshot of the live processes of a service.
+- settling: the first `SETTLE_DELAY_S` after a start.
+
+The module `known` holds the main processes, `exits` watches them, and `clearing` kills what a stop leaves.
 """
 
 from __future__ import annotations
@@ -40,7 +46,8 @@ SETTLE_DELAY_S = 3.0  # settling time after a start: some agents exit before the
 class ServiceTracker:
     """The services that run on this node.
 
-    `report` is called when a service may have stopped. `guard` belongs to the optional part that watches kernel events.
+    `report` is called when a service may have stopped. Watching kernel events is optional: `guard` catches an internal
+    error in that code and then disables it.
     """
 
     def __init__(
@@ -49,6 +56,7 @@ class ServiceTracker:
         self._loop = loop
         self._records = KeeperRecords(run_directory / "services")
         self.groups = Groups(run_directory)
+        # the copy of the keeper's program in the run directory
         self.keeper = KeeperCopy(run_directory / "keeper.py", self._records)
         self._known_processes = KnownProcesses(loop, self.groups, self._records, run_directory / "left-running.json")
         self.left_running = self._known_processes.left_running
@@ -174,17 +182,18 @@ class ServiceTracker:
             partial(self._known_processes.survey, service),
             partial(self._describe, service, definition),
             own_programs=definition.programs,
+            # the programs of the main processes that had already exited when the stop began
             worker_programs=self._known_processes.died_before_stop(service),
             limit_s=limit_s,
             on_done=on_cleared,
         ).poll()
 
     def on_probed_as_stopped(self, service: str, definition: ServiceDefinition) -> tuple[Process, ...]:
-        """Return the processes that contradict a probe that found the service stopped. Nothing is killed, because it
-        may be unmanaged.
+        """Return the processes that contradict a probe that found the service stopped. Nothing is killed, because the
+        service may be unmanaged.
 
-        If there are none, no stop will follow, so all living processes count as left running. So do those started with
-        another definition.
+        If no process contradicts the probe, no stop will follow, so all living processes of the service count as left
+        running. The same holds if the processes were started with another definition of the service.
         """
         live_processes = self._known_processes.survey(service)
         if live_processes and self._known_processes.matches_definition(service, definition.checksum):
@@ -231,6 +240,7 @@ class ServiceTracker:
         )
 
     def is_recovering(self, service: str) -> bool:
+        """Return whether a supervising process of the service has forked a new child since a watched process exited."""
         return self._exits.is_recovering(service)
 
     def has_unit(self, service: str) -> bool:

@@ -17,11 +17,11 @@ import msgspec
 
 _DELETED = " (deleted)"  # the suffix on the path of a program that an upgrade has replaced
 _EXITED_STATES = (b"Z", b"X")
-_CHAIN_MAX = 8
+_CHAIN_MAX = 8  # the most processes that `chain_below` returns
 _THREADS_MAX = 100
 _CHILDREN_MAX = 2000
 
-ProcessKey = tuple[int, int]
+ProcessKey = tuple[int, int]  # the PID and the start time in clock ticks
 
 
 class Process(msgspec.Struct, frozen=True, array_like=True):

@@ -21,7 +21,8 @@ from .groups import PROCESSES_MAX, Groups
 from .processes import Process, ProcessStat, children, program_of, read_stat, read_uid
 
 PID_DIRECTORY = "/run"
-# name of the one process that holds all volume exports; the first volume's agent starts it
+# The name of the one process that holds all volume exports (the devices behind this node's iSCSI targets). The first
+# volume's agent starts it, but it belongs to no service, so a survey skips it.
 SHARED_PROCESS_NAME = "quorate-fronts"
 USER_SWITCH_PROGRAMS = frozenset({"su", "runuser"})
 _SKIPPED_DIRECTORIES = frozenset(

@@ -51,6 +51,14 @@ class WaitSampler:
     `main_pid` is the operation's main process, `cgroup` is the directory of the service's control group, and
     `service_main_pids` lists the service's main processes. With `has_keeper`, `main_pid` is a keeper (the wrapper
     process around an agent action): its oldest child is the agent, and its other children belong to the service.
+
+    The facts are plain dictionaries, which `model/agents/waits.py` describes in full. The less obvious keys are:
+    - "first": the operation's main process.
+    - "ends": the PIDs that a process waits for: to exit, or at the other end of a pipe or socket.
+    - "place": the file system of "file".
+    - "part": whether a process belongs to the operation, to the service, or to neither.
+    - "full": the full file systems that the processes use.
+    - "answered_ms": how long ago the service last replied to one of its own clients.
     """
 
     def __init__(self, main_pid: int, cgroup: str, service_main_pids: list[int], *, has_keeper: bool) -> None:

@@ -18,12 +18,12 @@ from typing import Any, NamedTuple
 from . import tasks
 from .tasks import POLL_CALLS
 
-PIDFD_GETFD = 438
+PIDFD_GETFD = 438  # the number of the system call
 POLLED_DESCRIPTORS_MAX = 64  # Most descriptors of one poll call that are examined.
 TABLE_BYTES_MAX = 8 * 1024 * 1024
 DESCRIPTORS_MAX = 5000
-_ESTABLISHED, _SYN_SENT, _LISTEN = 1, 2, 10
-_SOCK_DIAG = 4
+_ESTABLISHED, _SYN_SENT, _LISTEN = 1, 2, 10  # TCP states, as the kernel numbers them
+_SOCK_DIAG = 4  # NETLINK_SOCK_DIAG
 _PROTOCOL_NAMES = {socket.SOCK_STREAM: "tcp", socket.SOCK_DGRAM: "udp", socket.SOCK_RAW: "raw"}
 _UINT32_RANGE = 1 << 32
 
@@ -102,12 +102,13 @@ def _inet_facts(sock: socket.socket, inode: int, pid: int) -> dict[str, Any]:
         return facts
     state, retries = struct.unpack("BxB", sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 3))
     facts["state"] = {_ESTABLISHED: "open", _SYN_SENT: "connecting", _LISTEN: "listening"}.get(state, "closing")
-    facts["repeats"] = retries
+    facts["repeats"] = retries  # the number of retransmissions
     if state == _ESTABLISHED:
         facts["unsent"] = struct.unpack("i", fcntl.ioctl(sock, termios.TIOCOUTQ, b"\0" * 4))[0]
     if state == _SYN_SENT:
         facts["peer"] = next((row[1] for row in _tcp_table(pid) if row[3] == inode), "")
     elif state == _ESTABLISHED and _is_peer_local(sock):
+        # "servers" holds the inodes of the local sockets at the other end.
         facts["servers"] = _server_inodes(pid, _format_address(*sock.getsockname()[:2]), facts["peer"])
     return facts
 
@@ -171,6 +172,7 @@ def _unix_facts(sock: socket.socket, inode: int, pid: int, sample: tasks.ThreadS
         return facts
     facts["servers"] = [end] if (end := _peer_inode(inode)) else []
     if sock.type == socket.SOCK_STREAM:
+        # the PID of the process that listened
         facts["listener"] = struct.unpack("3i", sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
     return facts
 
@@ -238,10 +240,10 @@ class _Connection(NamedTuple):
 
 
 def last_reply_age_ms(pids: list[int], operation_pids: list[int]) -> int:
-    """Return how long ago these processes last replied to a TCP client, or -1 if there is no such client.
+    """Return how long ago the processes in `pids` last replied to a TCP client, or -1 if there is no such client.
 
-    The processes in `operation_pids`, which are waiting for them, do not count as clients: a greeting that they
-    received says nothing about other clients.
+    The processes in `operation_pids` belong to the slow operation, and do not count as clients. They may have received
+    a greeting from the service, but that does not show whether the service answers its other clients.
     """
     service_inodes, operation_inodes = _socket_inodes(pids), _socket_inodes(operation_pids)
     ports = {connection.port for connection in _connections(1 << _LISTEN) if connection.inode in service_inodes}

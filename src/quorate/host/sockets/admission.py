@@ -23,7 +23,11 @@ def is_root(uid: int) -> bool:
 
 
 def role_of(connection: socket.socket, group: int | None = None) -> Role:
-    """Return the role of a Unix socket's peer. `group` is the id of haclient; its members are restricted until more is known."""
+    """Return the role of a Unix socket's peer.
+
+    `group` is the GID of haclient. A member of that group gets the role RESTRICTED (limited by ACLs) until more is
+    known about it.
+    """
     _, uid, gid = credentials.peer_of(connection)
     if is_root(uid):
         return Role.ROOT
@@ -52,6 +56,7 @@ class ConnectionQuota(Generic[_Connection]):
         or None.
         """
         counts = Counter(self._users.values())
+        # `each` is the limit for one user other than root, and `others` is the limit for all such users together.
         if counts[uid] >= (self._limit.each if uid else self._limit.root):
             return connection
         del counts[0]

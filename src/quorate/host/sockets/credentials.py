@@ -34,7 +34,7 @@ def group_id(name: str) -> int | None:
 
 def is_in_group(connection: socket.socket, primary_gid: int, gid: int | None) -> bool:
     """Return whether the peer was in the group `gid` when it connected. `primary_gid` is the peer's primary GID, from
-    `peer_credentials`.
+    `peer_of`.
     """
     return gid is not None and (primary_gid == gid or gid in peer_groups(connection))
 

@@ -1,9 +1,9 @@
 """Limit how long partly sent requests may stay on a local socket, and how much memory they may use.
 
-Any client that may connect can start a request and never finish it. `RequestDeadlines` finds the connections whose
-request has been incomplete for too long; a connection that has sent nothing yet counts as incomplete. `MemoryBudget`
-limits the bytes that the requests of all connections hold, with a lower limit for untrusted clients. It evicts from the
-user who holds the most, so that no user can lock others out.
+Any client that may connect can start a request and never finish it. `Deadlines` finds the connections whose request has
+been incomplete for too long; a connection that has sent nothing yet counts as incomplete. `MemoryBudget` limits the
+bytes that the requests of all connections hold, with a lower limit for untrusted clients. It evicts from the user who
+holds the most, so that no user can lock others out.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ REQUEST_TIMEOUT_NS = 30 * SECOND
 class Deadlines:
     """The deadlines of partly sent requests, by connection number.
 
-    Call `on_read` once when a connection opens, and after each read. Each complete request restarts the timeout.
+    Call `heard` once when a connection opens, and after each read. Each complete request restarts the timeout.
     """
 
     def __init__(self, timeout_ns: int = REQUEST_TIMEOUT_NS) -> None:
@@ -31,6 +31,7 @@ class Deadlines:
 
     def heard(self, number: int, reader: FrameReader, now: int) -> None:
         """Update the deadline of a connection after it has opened or data was read from it."""
+        # `reader.complete` counts the complete frames, and `reader.held` the buffered bytes of an incomplete one.
         if reader.complete and not reader.held:
             self._incomplete.pop(number, None)
         elif self._incomplete.get(number, (-1, 0))[0] != reader.complete:

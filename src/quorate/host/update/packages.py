@@ -324,8 +324,8 @@ _ZYPPER = ("zypper", "--non-interactive")
 _ZYPPER_UPDATE = lazy_pattern(r"<update ([^<>]*)>")
 _ZYPPER_VALUE = lazy_pattern(r'(?<![\w-])([\w-]++)="([^"]*)"')
 _ZYPPER_REBOOT, _ZYPPER_RESTART = (
-    102,
-    103,
+    102,  # zypper's exit code for a successful installation that needs a reboot
+    103,  # its exit code after it has updated itself and must run again
     # Other codes are failures. 106: a source was skipped. 107: a script failed, although the package counts as installed.
 )
 
@@ -404,6 +404,7 @@ def require_program(argv: Sequence[str]) -> None:
 
 
 def _require_trusted(argv: Sequence[str]) -> None:
+    """Check that no user other than root can change the program. Raises TaskFailed."""
     try:
         require_trusted(argv[0], command_paths(argv))
     except NotChecked as refusal:

@@ -2,8 +2,15 @@
 
 The updater is a separate systemd unit, because it stops and starts the cluster's unit, and because it holds the reboot
 lock (a logind inhibitor) while `quorate reload` replaces all other processes. It uses the same socket as any command,
-so it works the same on a cluster node and on a remote node. The decisions are made in `core/update/updater`. An
-`UpdateJob` is this node's saved progress, and a `Survey` is the list of available updates.
+so it works the same on a cluster node and on a remote node. The decisions are made in `core/update/updater`.
+
+Terms:
+- run: one rolling update of the cluster.
+- order: what the current step of the run asks of the nodes.
+- task: one thing that this node does for an order, such as downloading or rebooting.
+- job (`UpdateJob`): this node's saved progress.
+- survey (`Survey`): the list of available updates.
+- manager: quorate's main daemon, to which the updater sends its requests.
 
 Exit codes: 0 if it was asked to stop, 1 if its directory cannot be used, 78 for a configuration error.
 """
@@ -88,6 +95,7 @@ class TaskExecutor:
             case Task.FETCH:
                 detect_package_manager(programs, options.program).fetch(packages)
                 require_free_space(has_kernel=bool(reboots.expected_reason(packages)))
+            # CLEAR checks that the cluster can do without this node, and CHECK that this node could start the services.
             case Task.CLEAR | Task.CHECK:
                 result = programs.run(python.command_argv("update", "look", task.value, self._node))
                 if result.code:
@@ -108,14 +116,14 @@ class TaskExecutor:
                 raise TaskFailed(
                     f"the machine has not rebooted within {REBOOT_SECONDS} s; `systemctl list-jobs` says what it waits for"
                 )
-            case Task.CONFIRM:
+            case Task.CONFIRM:  # Check that the node has booted the expected kernel.
                 if job.kernel not in ("", reboots.running_kernel()):
                     raise TaskFailed(
                         f"it has booted the kernel {reboots.running_kernel()}, not {job.kernel}; check its boot loader"
                     )
             case Task.JOIN:
                 programs.run_checked("the node cannot join the cluster", ["systemctl", "start", self._unit])
-            case Task.VERIFY:
+            case Task.VERIFY:  # Run the user's check command.
                 programs.run_checked("the check has failed", options.check)
             case _:
                 assert_never(task)
@@ -150,6 +158,7 @@ def require_free_space(*, has_kernel: bool) -> None:
             )
 
 
+# The defaults of a remote node: its key file, its run directory and its state directory.
 REMOTE_KEY, REMOTE_RUN, REMOTE_STATE = "/etc/quorate/remotekey", "/run/quorate", "/var/lib/quorate"
 POLL_SECONDS, IDLE_POLL_SECONDS = 0.5, 3.0
 MANAGER_TIMEOUT_SECONDS = 20.0
@@ -189,7 +198,7 @@ class UpdaterService:
         self._task: Task | None = None  # The task in flight.
         self._is_stopping = False
         self._may_have_attribute = True  # An earlier run may have set the node attribute.
-        self._cluster_ready_at = clock.now()
+        self._cluster_ready_at = clock.now()  # When the timeout `NO_CLUSTER_WAIT_NS` was last restarted.
         # The change times of this program and of its configuration at startup.
         self._files = self._file_ctimes()
 
@@ -207,6 +216,7 @@ class UpdaterService:
             cluster = (
                 None
                 if reply is None or reply.updates is None
+                # Authoritative means that the state is committed, and that this partition has quorum.
                 else ClusterUpdateState(updates=reply.updates, is_authoritative=reply.is_update_committed)
             )
             self._update_reboot_lock(cluster, reply)
@@ -296,8 +306,8 @@ class UpdaterService:
             return getattr(self, "_files", ())
 
     def _update_reboot_lock(self, cluster: ClusterUpdateState | None, status: protocol.StatusReply | None) -> None:
-        """Release a delayed reboot if it is this node's turn, if the node is not in the cluster, or if the cluster
-        cannot grant a turn for too long.
+        """Release a delayed reboot if it is this node's turn, or if the node is not in the cluster. Also release it if
+        the cluster has been unable to grant a turn for `NO_CLUSTER_WAIT_NS`.
         """
         now, is_waiting = clock.now(), self._inhibitor.is_waiting
         if not is_waiting or self._task is Task.INSTALL or (cluster is not None and cluster.is_authoritative):
@@ -393,6 +403,7 @@ def run_updater(config: str | None, key_file: str) -> int:
         click.echo(f"error: {local_node.state_dir}: {reason}", err=True)
         return 1
     log = Log(local_node.node, "updater", local_node.log_file)
+    # From now on, import from a private copy of the installed build, which an upgrade does not replace.
     if warning := builds.pin_to_copy():
         log.write("warning", "settings", {"advice": warning})
     if UpdaterService(local_node, log).serve():

@@ -5,5 +5,6 @@ can queue I/O or redirect it to the other storage controller. `core/volume_expor
 
 `requests` defines what resource agents send. `system` accesses files and runs commands, and is replaced in tests; it
 uses `mapper` and `discovery`. `device`, `export` and `borrowing` each handle one part of the kernel. `operations`
-implements the steps of an export, `driver` drives them, and `keeper` is the process itself.
+implements the steps of an export (its operations on the kernel), and `driver` drives them. The module `keeper` is the
+holder process itself.
 """

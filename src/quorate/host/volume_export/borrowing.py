@@ -1,18 +1,20 @@
 """The iSCSI initiator of a volume export: access to a volume that the other storage controller owns.
 
 A volume export is the device between a volume and the iSCSI targets that clients use. The owner "lends" the volume
-through a private target, and this controller "borrows" it by logging in.
+through a private target, and this controller "borrows" it by logging in. This code runs in the holder process, which
+owns all exports of this node.
 
 The session gives up quickly. I/O that it cannot send returns to the export device, which queues it or sends it to the
 local volume. iscsid would log in again by itself, but once the owner has stopped lending, that target name no longer
 exists.
 
-Clients may be waiting for a login, and each iscsiadm command is slow on a busy controller. So a node record is created
-before any client waits, and the file that iscsiadm writes serves as the template for the records needed later.
+Clients may be waiting for a login, and each iscsiadm command is slow on a busy controller. So a node record (iscsiadm's
+file for one target) is created before any client waits, and that file serves as the template for the records needed
+later.
 
-A login does not scan for the disk; `attach` does, once I/O is to be sent there. The kernel reads every new disk, and
-the next owner holds that read until it is promoted. Meanwhile the session could not be closed, so a stop of this
-export, which comes first, would fail.
+A login does not scan for the disk; `attach` does, once I/O is to be sent there. The reason is that the kernel reads
+from every new disk. If the lender is not promoted yet, it queues that read until it is. The session cannot be closed
+while the read is pending. So a stop of this export, which comes before that promotion, would fail.
 """
 
 from __future__ import annotations
@@ -190,6 +192,7 @@ class VolumeInitiator:
         return ""
 
     def _portal(self, owner: str) -> str:
+        # `inner` maps each node to the ADDRESS:PORT at which the other controllers reach it.
         portal = self._volume.inner.get(owner, "")
         if not portal:
             raise StepFailed(f"no address of {owner} between the controllers is known: give it with inner=")

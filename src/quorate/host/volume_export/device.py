@@ -26,9 +26,10 @@ _NO_SCAN_RULE = (
     'SUBSYSTEM=="block", KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_DISK_RULES_FLAG}="1", '
     'ENV{DM_UDEV_DISABLE_OTHER_RULES_FLAG}="1", OPTIONS+="nowatch"\n'
 )
-# The device mapper's own rules start dmsetup twice for each event that has a cookie, while clients wait. Nothing waits
-# for such an event of an export, nor for one of a volume that makeRAID changes (its cookie, 4390912, consists only of
-# flags). The rules leave a read-only disk alone.
+# The device mapper's own udev rules start dmsetup twice for each event that has a cookie, and clients wait meanwhile.
+# The following rule removes the cookie from events that nothing waits for: those of an export, and those of a volume
+# that the resource agent makeRAID changes (its cookie, 4390912, consists only of flags). It also marks the disk as
+# read-only for udev, because the rules leave a read-only disk alone.
 _NO_COOKIE_RULE = 'SUBSYSTEM=="block", KERNEL=="dm-*", {}, ENV{{DM_COOKIE}}="", ENV{{DISK_RO}}="1"\n'
 # The first file sorts before the device mapper's own rules. The others sort after those and before the rules that read
 # devices, which are numbered 10 and 13 by LVM, and 55 and 60 in Debian.
@@ -92,8 +93,8 @@ class ExportDevice:
     def recover(self) -> None:
         """Resume the device with its previous table.
 
-        A holder process that died within `switch_table` leaves the device suspended, perhaps with a loaded table that
-        was never approved.
+        If the holder process (which owns all exports of this node) died within `switch_table`, the device is still
+        suspended. It may also have a loaded table that `may_proceed` never approved.
         """
         if self.exists():
             self._system.mapper("clear", self._name)
@@ -161,8 +162,8 @@ class ExportDevice:
         self._system.write(f"/sys/class/block/{remote_disk}/device/rescan", "1")
 
     def has_correct_size(self, table: Table, remote_disk: str) -> bool:
-        """Return whether the export has the size of its backing volume. Without one, return whether it has ever been
-        given a volume's size.
+        """Return whether the export has the size of its backing volume. If it has no backing volume now, return whether
+        it has ever been given a volume's size.
         """
         export_sectors = self._sectors(kernel_name(self._system, self._name))
         backing_disk = {Table.REAL: kernel_name(self._system, self._volume), Table.REMOTE: remote_disk}.get(table)

@@ -1,9 +1,16 @@
 """Drive the state machine of one volume export inside the holder process, which owns all exports of this node.
 
-A volume export (a "front") is the device between a volume and its iSCSI targets. The volume is either local, or
-borrowed over iSCSI from the other storage controller. The export's state machine gets the result of a kernel poll once
-a second. Each step (an operation on the kernel) runs in its own thread, so a kernel call that hangs delays only this
-export.
+Terms:
+- volume export ("front" in names): the device between a volume and its iSCSI targets.
+- borrow, lend: the storage controller that owns a volume lends it over iSCSI, and the other controller borrows it. In
+  the state REAL an export sends I/O to the local volume, and in REMOTE to the borrowed one.
+- path: the export's device-mapper path to that volume.
+- step: an operation on the kernel that the state machine requests.
+- facts: the state of the export in the kernel (`KernelState`).
+- journal copies: the number of up-to-date copies of the write-back journal of the volume's RAID set.
+
+The export's state machine gets the result of a kernel poll once a second. Each step runs in its own thread, so a kernel
+call that hangs delays only this export.
 """
 
 from __future__ import annotations
@@ -28,8 +35,8 @@ from .operations import KernelOperations
 from .requests import CLIENT_PORT, Access, Reply, Volume
 from .system import StepFailed, System
 
-# What the holder process polls once a second for all exports: paths, connections and journal copies. Tests supply their
-# own.
+# The holder process polls paths, connections and journal copies once a second for all exports. `KernelProbe` reads the
+# first two, and tests replace it.
 
 
 BORROWER_SILENCE_MIN_NS = 1500 * MILLISECOND  # A controller that borrows the volume sends something every second.
@@ -53,8 +60,8 @@ class KernelProbe:
 class ConnectionMonitor:
     """Tracks the connections to the targets of one export.
 
-    All exports of a node share its ports, so a client that disconnects from one counts as lost for all. Then a hold (a
-    period of queueing I/O) ends with an unnecessary new login.
+    All exports of a node share its TCP ports, so a client that disconnects from one export counts as lost for all. If
+    an export is queueing I/O at that time, its clients must afterwards log in again, although that is unnecessary.
 
     Both the holder's poll and the export's step thread call this class.
     """
@@ -66,6 +73,7 @@ class ConnectionMonitor:
         self._clients = Clients(silence_ns)
         self._lock = threading.Lock()
         self._client_ports = frozenset(port_of(portal, CLIENT_PORT) for portal in volume.portals.get(node, ()))
+        # `inner` maps each node to the ADDRESS:PORT at which the other controllers reach it.
         self._peer_port = port_of(volume.inner.get(node, ""), 0)
 
     def poll(self, now: int, *, is_flowing: bool) -> tuple[bool, bool]:
@@ -100,7 +108,7 @@ SIZE_CHECK_INTERVAL_NS = (
     10 * SECOND
 )  # The interval between checks of the volume's size, because it may have been extended.
 _PRIORITIES = {"error": syslog.LOG_ERR, "warning": syslog.LOG_WARNING}
-Post = Callable[[Callable[[], None]], None]
+Post = Callable[[Callable[[], None]], None]  # Schedules a call in the holder's main thread.
 
 
 class ExportDriver:
@@ -129,6 +137,7 @@ class ExportDriver:
             node, peers, self._facts, clock.now(), hold_limit_ns=volume.hold_limit_ms * MILLISECOND
         )
         self._timers: dict[str, int] = {}
+        # The reply callbacks of the agents that are waiting, by request number.
         self._replies: dict[int, Callable[[Reply], None]] = {}
         self._last_request_number = 0
         self._next_size_check_at, self._is_checking_size = clock.now() + SIZE_CHECK_INTERVAL_NS, False
@@ -137,6 +146,7 @@ class ExportDriver:
 
     @property
     def is_gone(self) -> bool:
+        """Return whether the export has been removed from the kernel, and no step or agent is waiting."""
         return not self._machine.facts.exists and self._machine.step is None and not self._replies
 
     @property
@@ -242,7 +252,7 @@ class ExportDriver:
         except StepFailed as failure:
             problem = problem or str(failure)
         elapsed_ms = (clock.now() - started_at) // MILLISECOND
-        # Find is repeated until the other controller lends the volume.
+        # `FindLender` is not logged, because it is repeated until the other controller lends the volume.
         if not isinstance(step, interface.FindLender):
             syslog.syslog(syslog.LOG_INFO, f"{self.volume.name}: {_format_step(step)} took {elapsed_ms} ms")
         self._post(lambda: self._on_step_done(facts, problem, client_lost=not is_done))
@@ -258,7 +268,9 @@ class ExportDriver:
         try:
             return self.monitor.poll(clock.now(), is_flowing=False)[0]
         except OSError:
-            return True  # If in doubt, assume a lost client, so that no stale I/O is released.
+            # If in doubt, assume a lost client. It may have resent its queued requests over another path, so releasing
+            # them here could write stale data.
+            return True
 
 
 def _format_step(step: interface.Step) -> str:

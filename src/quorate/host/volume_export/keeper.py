@@ -1,5 +1,13 @@
-"""The holder process of all volume exports of a node; messages call it the keeper. A volume export (a "front") is the
-device between a volume and its iSCSI targets.
+"""The holder process, which owns all volume exports of a node, and the guardian process that restarts it.
+
+Terms:
+- volume export: the device between a volume and its iSCSI targets. It can queue the clients' I/O, or redirect it to the
+  other storage controller. Names of files and commands call it a "front".
+- holder: the process that owns the exports. Messages and this file's name call it the "keeper".
+- guardian: the holder's parent process, which forks a new holder when one dies.
+- borrower: the other controller, while it uses a volume of this node over iSCSI.
+- flowing: an export is passing I/O on to a volume, instead of queueing or failing it.
+- step: an operation of an export on the kernel.
 
 The holder answers the exports' resource agents, polls the kernel once a second, and exits after the last export has
 stopped. Files beside its socket record which exports exist, and the kernel knows their state. So a holder that is
@@ -61,6 +69,7 @@ from .requests import (
 )
 from .system import StepFailed, System
 
+# Root's connection limit for this socket, from the authorization table.
 AGENTS_MAX = VOLUME_EXPORT.limits[CONNECTIONS].root
 REQUEST_SECONDS = 15
 IDLE_NS = 3 * SECOND  # How long the process stays after the last export has stopped.
@@ -87,6 +96,7 @@ class ExportHolder:
             complete_volume,
         )
         self._exports: dict[str, ExportDriver] = {}
+        # The calls that other threads have queued for the main thread.
         self._inbox: queue.Queue[Callable[[], None]] = queue.Queue()
         self._agent_slots = threading.Semaphore(AGENTS_MAX)
         self._exit_at = 0  # When to exit if there is no export.
@@ -163,6 +173,8 @@ class ExportHolder:
         self._waiting_agents += 1
         try:
             request = decode(line)
+            # With `is_known`, the agent has sent only the volume's names, because it expects that the holder has this
+            # export.
             if request.is_known and request.volume.name not in self._exports:
                 reply(Reply(code=UNKNOWN_EXPORT))
                 return
@@ -175,9 +187,11 @@ class ExportHolder:
         except StepFailed as failure:
             reply(Reply(code=ExitCode.ERROR, reason=str(failure)))
             return
+        # The clone notification that the action delivers.
         notice = notice_in(request.environment) if request.action == "notify" else None
+        # The other node that is promoted and stays promoted, or "".
         owner = owner_in(request.environment, request.node)
-        successor = successor_in(request.environment)
+        successor = successor_in(request.environment)  # The node that will be promoted next, or "".
         export.submit(
             interface.AgentRequest(number=0, action=request.action, owner=owner, successor=successor, notice=notice),
             reply,
@@ -219,6 +233,7 @@ class ExportHolder:
     def _save_request(self, request: Request) -> None:
         """Write an export's file, from which a later holder process restores it."""
         record = msgspec.structs.replace(request, action="monitor", environment={})
+        # `run_reserve` keeps spare files for a full /run. With `recycles`, the replaced file becomes a spare.
         run_reserve.write(self._directory / f"{request.volume.name}.front", encode(record), 0o600, recycles=True)
 
     def _remove_stopped(self) -> None:
@@ -241,6 +256,11 @@ class ExportHolder:
             ).start()
 
     def _poll(self, states_before: Mapping[str, tuple[int, bool]], exports: Mapping[str, ExportDriver]) -> None:
+        """Read the paths and connections from the kernel, and queue the result of each export for the main thread.
+
+        `states_before` has each export's step counter, and whether it was flowing, from just before the poll. The
+        result says whether a client was lost, and whether the borrower has stopped sending (`borrower_silent`).
+        """
         try:
             paths = self._probe.paths()
         except StepFailed:
@@ -253,7 +273,8 @@ class ExportHolder:
                     clock.now(), is_flowing=was_flowing and is_path_active is True
                 )
             except OSError:
-                # If in doubt, assume a lost client, so that no stale I/O is released.
+                # If in doubt, assume a lost client. It may have resent its queued requests over another path, so
+                # releasing them here could write stale data.
                 client_lost, borrower_silent = True, False
             self._inbox.put(
                 lambda result=(export, step_counter, is_path_active, client_lost, borrower_silent): result[
@@ -267,7 +288,9 @@ class ExportHolder:
 
 
 def _confirm_access(reply: Callable[[Reply], None]) -> Callable[[Reply], None]:
-    """Wrap `reply` so that the answer confirms that the request's `access` was understood."""
+    """Wrap `reply` so that the answer sets `admits`. That field confirms that the holder has understood the request's
+    `access` (the initiators that may log in).
+    """
     return lambda answer: reply(msgspec.structs.replace(answer, admits=True))
 
 
@@ -326,7 +349,8 @@ def _run_guardian(directory: Path, writer: int) -> None:
     try:
         os.setsid()
         leave_service_cgroup()  # Leave the cgroup of the resource that started this process, because it serves all volumes.
-        # Without control groups, a resource stop spares the process by this name.
+        # A resource stop kills the processes that its agent has left. On a machine without control groups, this process
+        # looks like one of them, so it takes a name that the cleanup skips.
         with contextlib.suppress(OSError):
             Path("/proc/self/comm").write_text(SHARED_PROCESS_NAME)
         null_fd = os.open(os.devnull, os.O_RDWR)
@@ -334,6 +358,8 @@ def _run_guardian(directory: Path, writer: int) -> None:
             os.dup2(null_fd, descriptor)
         os.chdir("/")
         syslog.openlog("quorate-fronts", syslog.LOG_PID, syslog.LOG_DAEMON)
+        # The guardian outlives upgrades. So it and its forks import from a private copy of the installed build from now
+        # on.
         if warning := builds.pin_to_copy():
             syslog.syslog(syslog.LOG_WARNING, warning)
         set_oom_score(_OOM_SCORE)
@@ -368,7 +394,8 @@ def _holder_main(directory: Path, writer: int | None) -> None:
 def with_default_addresses(volume: Volume, node: str) -> Volume:
     """Return the volume with defaults for the addresses that the agent was not given. Raises StepFailed.
 
-    The controllers reach each other over the first heartbeat network, and clients may use any address.
+    `inner` maps each node to the address at which the other controllers reach it; the default is its address on the
+    first heartbeat network. `portals` has the addresses for clients; by default they may use any address.
     """
     inner = dict(volume.inner) or _heartbeat_addresses()
     if node not in inner:

@@ -1,8 +1,11 @@
 """Execute the steps of one volume export on the kernel, and read the export's state (`KernelState`) back from it.
 
-A volume export is the device between a volume and its iSCSI targets. The controller that owns the volume "lends" it
-over iSCSI, and the other one "borrows" it. The steps are chosen by the state machine in `core/volume_export`. They
-include setting the journal mode of the export's RAID set.
+A volume export is the device between a volume and its iSCSI targets. The holder process owns all exports of a node. The
+controller that owns the volume "lends" it over iSCSI, and the other one "borrows" it. The export's device-mapper table
+is REAL while I/O goes to the local volume, and REMOTE while it goes to the borrowed one.
+
+A step is one operation on the kernel. The steps are chosen by the state machine in `core/volume_export`. They include
+setting the journal mode of the export's RAID set.
 """
 
 from __future__ import annotations
@@ -55,6 +58,7 @@ class Operations:
         self._device.recover()
 
     def facts(self) -> KernelState:
+        """Read the state of the export from the kernel."""
         if not self._device.exists():
             return KernelState()
         table, is_path_active = self._device.state()
@@ -73,6 +77,7 @@ class Operations:
         )
 
     def copies(self) -> int | None:
+        """Return the number of up-to-date copies of the RAID journal, or None if that is unknown."""
         return self._journal.copies()
 
     def is_resized(self) -> bool:
@@ -91,6 +96,7 @@ class Operations:
 
     def execute(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool:
         match step:
+            # With `checked`, the table is switched only if no client was lost since I/O last flowed.
             case interface.LoadTable(table=table, checked=checked):
                 remote_disk = self._initiator.attach() if table is Table.REMOTE else ""
                 return self._device.switch_table(table, remote_disk, lambda: not (checked and has_lost_client()))

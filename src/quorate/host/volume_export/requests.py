@@ -16,8 +16,8 @@ from quorate.model.storage_sets import iscsi_name
 
 LINE_BYTES_MAX = 262_144
 NODES_MAX = 16
-CLIENT_SILENCE_MS, HOLD_LIMIT_MS = 6_000, 20_000
-CLIENT_PORT, INNER_PORT = 3260, 3261
+CLIENT_SILENCE_MS, HOLD_LIMIT_MS = 6_000, 20_000  # The defaults of the `Volume` fields with these names.
+CLIENT_PORT, INNER_PORT = 3260, 3261  # The iSCSI ports for clients, and for the other controllers.
 UNKNOWN_EXPORT = -1  # The reply code for an export that the holder does not know. It is not an OCF exit code.
 
 
@@ -95,7 +95,8 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     node: str  # The cluster's name for the local node.
     volume: Volume
     environment: dict[str, str] = {}  # The CRM_meta_notify_* variables, with their prefix.
-    # `volume` has only its names. That is enough if the holder has this export; otherwise the reply is UNKNOWN_EXPORT.
+    # If true, the agent expects that the holder already has this export, and has put only the names into `volume`. If
+    # the holder does not have it, the reply is UNKNOWN_EXPORT.
     is_known: bool = False
     access: Access | None = None  # None leaves the access unchanged.
 
@@ -105,7 +106,8 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True):
 
     code: int
     reason: str = ""
-    # Confirms a request with `access`, which the holder of release 0.1.0 does not know.
+    # True confirms that the request's `access` was understood. The holder of release 0.1.0 does not know `access`, and
+    # leaves this unset.
     admits: bool | msgspec.UnsetType = msgspec.UNSET
 
 

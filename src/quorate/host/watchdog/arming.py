@@ -1,8 +1,8 @@
 """The life cycle of the watchdog in the feeder (the process that feeds it): arm it, set its timeout, feed it, hand it
 over, and disarm it.
 
-The timeout is derived from the node's promise, which is its commitment to the cluster to self-fence within a given
-time.
+The timeout is derived from the node's promise. That is its commitment to the cluster to self-fence within a given time
+after its last renewal. A renewal is a confirmation of the node by a majority.
 """
 
 from __future__ import annotations
@@ -47,6 +47,7 @@ class ArmedWatchdog:
     @property
     def reset_ms(self) -> int:
         """Return the time from the last feeding until the node has been reset, or 0 while no watchdog is armed."""
+        # Some devices must expire twice before they reset the machine.
         return 0 if self._watchdog is None else self._watchdog.timeout_ms * expiries_to_reset(self._watchdog.name)
 
     @property
@@ -76,7 +77,10 @@ class ArmedWatchdog:
         return self.reset_ms if now - self._fed_at > self.reset_ms * MILLISECOND + _RESET_GRACE_NS else 0
 
     def adjust(self, promise: Promise, fresh_ms: int, now: int) -> None:
-        """Arm the watchdog if it is not armed yet, and give it the timeout that fits the promise."""
+        """Arm the watchdog if it is not armed yet, and give it the timeout that fits the promise.
+
+        `fresh_ms` is how long after a renewal the watchdog is always fed.
+        """
         watchdog = self._watchdog or self._arm(now)
         if watchdog is None:
             return
@@ -116,7 +120,7 @@ class ArmedWatchdog:
         watchdog, self._watchdog = self._watchdog, None
         if watchdog is None:
             return
-        if watchdog.nowayout_reason:
+        if watchdog.nowayout_reason:  # The watchdog cannot be disarmed, so it will reset the node.
             self._log.write(
                 "critical", "watchdog-strikes", {"device": watchdog.name, "timeout_ms": str(watchdog.timeout_ms)}
             )

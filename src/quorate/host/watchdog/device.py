@@ -82,6 +82,7 @@ class KernelWatchdog:
 
     def __init__(self, path: Path, timeout_ms: int, driver: watchdog_driver.DriverLimits) -> None:
         if problem := watchdog_driver.timeout_problem(driver, timeout_ms):
+            # `in_words` renders a localized message as English text.
             raise WatchdogError(f"{path}{driver.identity_suffix}: {in_words(problem)}")
         self.nowayout_reason = in_words(watchdog_driver.nowayout_problem(driver, timeout_ms))
         try:

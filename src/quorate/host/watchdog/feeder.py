@@ -1,15 +1,24 @@
 """The feeder: the process that keeps this node's promise to self-fence, using a watchdog if there is one.
 
-The promise is the node's commitment to reset itself within a given time unless it is renewed. The manager (the main
-cluster daemon) publishes the terms of the promise in shared memory, and the engine (the membership and messaging
-process) publishes the renewals. The feeder reads both, and does what `core/promises/feeding` decides. It also stops
-feeding when the process of a quorum disk is unhealthy (`core/arbitration/disk`). It has real-time priority and never
-accesses a disk.
+Terms:
+- renewal: a confirmation of this node by a majority.
+- promise: the node's commitment to have its services off, by a reset if necessary, within `off_ms` after its last
+  renewal.
+- manager: the main cluster daemon. It publishes the `FeederTerms` ("the terms") in shared memory: which promise to
+  keep, how votes are counted, and whether services are running.
+- engine: the membership and messaging process. It publishes the renewals.
+- disk process: the process that writes this node's heartbeat to a quorum disk.
+- supervisor: the feeder's parent process. The feeder is orphaned if the supervisor has exited while services may still
+  be running.
+
+The feeder reads the terms and the renewals, and does what the `Enforcer` of `core/promises/feeding` decides. It also
+stops feeding when a disk process is unhealthy (`core/arbitration/disk`). It has real-time priority and never accesses a
+disk.
 
 The watchdog is armed once the manager has published terms and every disk process has written its liveness timestamp,
-because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor, its parent
-process) disarms it. If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder
-takes over the armed watchdog (`device.take_over`).
+because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor) disarms it.
+If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder takes over the armed
+watchdog (`device.take_over`).
 
 If the watchdog should have reset the node and has not, as in a machine that was suspended, the feeder resets the node
 itself.
@@ -92,7 +101,7 @@ class Feeder:
         previous_state = self._state_reader.read()
         self._has_terms = previous_state is not None and 0 < previous_state.checked_at > now - _SUCCESSION_NS
         self._enforcer = Enforcer(previous_state if self._has_terms else None)
-        self._is_late = False
+        self._is_late = False  # More than half of the promised time has passed without a renewal.
         self._silent_names = ""  # The names of the disk processes that were last logged as silent.
         self._silent_since = 0
         self.is_orphaned = False
@@ -127,6 +136,7 @@ class Feeder:
         enforcer, is_healthy = self._enforcer, self._are_disks_healthy(now)
         if (terms := self._current_terms()) is not None:
             self._enforce(terms, is_healthy, now)
+        # The verdict says what to do now: feed the watchdog, stop feeding it, or self-fence.
         verdict, age_ms = enforcer.verdict(now), (now - enforcer.renewed_at) // MILLISECOND
         if verdict is Verdict.SELF_FENCE:
             return self._report_self_fence(
@@ -141,10 +151,10 @@ class Feeder:
         return False
 
     def is_needed(self, now: int) -> bool:
-        """Return whether a feeder whose supervisor has exited must stay, because nothing else would keep the promise.
+        """Return whether an orphaned feeder must keep running, because nothing else would keep the promise.
 
-        The kernel feeds a watchdog once more when its process exits, so the feeder also stays if that would make the
-        reset too late.
+        The kernel feeds a watchdog once more when its process exits. So the feeder also keeps running if that extra
+        feeding would make the reset too late.
         """
         state = self._state_reader.read()
         if self._enforcer.deadline is None or (state is not None and state.pid != os.getpid()):
@@ -171,6 +181,7 @@ class Feeder:
     def _enforce(self, terms: FeederTerms, is_healthy: bool, now: int) -> None:
         promise = self._enforcer.choose_promise(terms, self._renewals_reader.read() or Renewals(), now)
         if is_healthy and not self.is_orphaned:
+            # `fresh_ms` is how long after a renewal the watchdog is always fed.
             self._watchdog.adjust(promise, terms.fresh_ms, now)
         # Arming is waiting for a disk process.
         is_pending = not self.is_armed and not self._watchdog.is_unavailable
@@ -204,7 +215,7 @@ class Feeder:
             deadline is not None and 2 * left_ms < self._enforcer.report.enforced.off_ms,
         )
         if self._is_late and not was_late:
-            at_once(
+            at_once(  # `at_once` makes the call in a thread, and waits for it only briefly.
                 functools.partial(
                     self._log.write, "warning", "renewal-late", {"age_ms": str(age_ms), "left_ms": str(left_ms)}
                 )
@@ -218,6 +229,7 @@ class Feeder:
 
 
 def watched_processes(node_config: settings.Settings, paths: places.Places) -> list[WatchedProcess]:
+    """Return the disk processes to watch: one for each quorum disk, and none without a watchdog."""
     stale_ns = disk_timing.STALE_MS * MILLISECOND
     disks = [arbiter.name for arbiter in node_config.arbiters if arbiter.kind == "disk" and node_config.watchdog.device]
     return [
@@ -252,6 +264,7 @@ def run(node_config: settings.Settings, wait_for_handover: bool = False) -> int:
                 return 0
         feeder.is_orphaned = ORPHANED_SIGNAL in received_signals
         if feeder.tick(clock.now()):
+            # Self-fence. This returns only if the node is still up.
             end_node("reboot", node_config.self_fence_command, log)
             signal.sigtimedwait([], _RESET_NS / SECOND)
         if feeder.is_orphaned and not feeder.is_needed(clock.now()):

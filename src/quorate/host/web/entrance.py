@@ -45,19 +45,20 @@ class _Connection(msgspec.Struct, eq=False):
 
 
 class LimitedListener(socket.socket):
-    """A listening socket that admits at most `connections_max` connections, and at most `per_address_max` anonymous
-    ones from one address.
+    """A listening socket that admits at most `connections_max` connections, and at most `each_max` anonymous ones from
+    one address.
 
-    To admit one more, the network with the most anonymous connections loses its oldest idle one, or its oldest busy one
-    if most of them have a request pending. So clients that stay silent or never start the TLS handshake cannot lock
-    anyone out, and a client that has sent a request keeps its connection until it is identified.
+    To admit one more, it picks the network with the most anonymous connections. That network loses its oldest idle
+    connection, or its oldest busy one if most of its connections have a request pending. So clients that stay silent or
+    never start the TLS handshake cannot lock anyone out, and a client that has sent a request keeps its connection
+    until it is identified.
 
     An authenticated client loses a connection only if authenticated clients hold nearly all slots. Then the client with
     the most connections loses its oldest.
     """
 
     connections_max = 0
-    each_max = 0
+    each_max = 0  # The most anonymous connections from one address.
 
     def __init__(self, *args: int) -> None:
         super().__init__(*args)
@@ -137,7 +138,7 @@ class LimitedListener(socket.socket):
 
 
 def bind(address: str, port: int, connections_max: int = 0, per_address_max: int = 0) -> LimitedListener:
-    """Return a `LimitedListener` on a new socket, with the limits described in `limit_listener`. Raises `OSError`."""
+    """Return a `LimitedListener` on a new socket, with the limits described in `let_in`. Raises `OSError`."""
     return let_in(bound(address, port), connections_max, per_address_max)
 
 

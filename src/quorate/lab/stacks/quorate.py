@@ -35,10 +35,12 @@ SYSTEMCTL = "/etc/laboratory/systemctl"  # crmsh, hints and manuals call systemc
 
 class QuorateStack(Stack):
     name = "quorate"
+    # `manager` and `engine` identify the main daemon and the messaging process by their command lines.
     manager: tuple[str, ...] = ("quorated",)
     engine: tuple[str, ...] = ("quorate.host.engine.heartbeat",)
 
     def missing(self) -> str | None:
+        """Return a sentence that says what must be installed for this stack, or None."""
         if not os.path.exists(f"{BIN}/quorate"):
             return f"There is no command quorate in {BIN}: install quorate, or call `make demo` or `make test` in a checkout."
         return None
@@ -132,6 +134,7 @@ class QuorateStack(Stack):
 
 
 def _as_real_files() -> dict[str, tuple[str, int]]:
+    """Return the additional files of a plan with `as_real`: a stand-in for systemctl, and root's home."""
     systemctl = Path(__file__).parents[1] / "systemctl.sh"
     return {SYSTEMCTL: (systemctl.read_text(), 0o755), f"{HOME}/.hushlogin": ("", 0o644)}
 

@@ -26,7 +26,10 @@ class Role(enum.Enum):
 
 
 class Share(enum.Enum):
-    """How far a restricted member may use a request. "The lists" in the values are the ACLs."""
+    """How far a restricted member (a member of haclient whom ACLs limit) may use a request.
+
+    The values are the texts in docs/access.md, where "the lists" are the ACLs.
+    """
 
     READABLE = "what the lists let them read"
     WRITABLE = "what the lists let them write"
@@ -39,7 +42,7 @@ class Share(enum.Enum):
 class Rule(msgspec.Struct, frozen=True):
     """The roles that may send one type of request."""
 
-    what: str
+    what: str  # The description of the request, for docs/access.md.
     roles: frozenset[Role]
     share: Share = Share.NOTHING  # Applied by the server after `roles` has admitted the request.
 

@@ -1,8 +1,19 @@
 """The authorization table: every socket on which quorate listens, who may send which request there, and the limits for
-each user.
+each user. docs/access.md is generated from it.
 
 The main servers on a node are the manager (the cluster daemon), the engine (membership and messaging), the store (a
 replicated key-value store with leases and named locks, called claims), the peer RPC service and the web console.
+
+Other terms:
+- member: a user in the group haclient. A restricted member is one whom ACLs limit.
+- arbiter: an external tie-breaker, such as a quorum disk, the lock service or the witness. Its grant lets one partition
+  continue.
+- answer: an operator's signed reply to an alert that asks whether the services of a lost node may fail over (the
+  "takeover").
+- fork: a saved configuration that has diverged from the cluster's.
+- drill: a planned failover test.
+
+In a `Limit`, `root` applies to root, `each` to one other user, and `others` to all other users together.
 
 A request that is missing here is denied, also to root. tests/unit/repository/test_access_table.py fails when a request
 type or a listening socket is missing. Requests are listed by class name, so that a small process can consult the table
@@ -19,10 +30,11 @@ CHANGES, OPEN_CHANGES = "changes a second", "changes at once"
 KEYS, BYTES = "keys", "bytes of keys and values"
 
 _ROOT = frozenset({Role.ROOT})
-_MEMBERS = _ROOT | {Role.MEMBER}
+_MEMBERS = _ROOT | {Role.MEMBER}  # Root, and the members whom no ACLs limit.
 _ALL_MEMBERS = _MEMBERS | {Role.RESTRICTED}
-_SERVICE = _ROOT | {Role.SERVICE}
-_ALLOWED = _ROOT | {Role.ALLOWED}
+_SERVICE = _ROOT | {Role.SERVICE}  # Root, and the unprivileged quorate process for which the socket exists.
+_ALLOWED = _ROOT | {Role.ALLOWED}  # Root, and the users listed in `allow` under [store] in quorate.toml.
+# Network clients that have presented the socket's `credential`.
 _AUTHENTICATED = frozenset({Role.AUTHENTICATED})
 _EVERYBODY = frozenset(Role)
 
@@ -74,8 +86,8 @@ MANAGER = Listener(
     },
 )
 
-# Root's limits are those of the whole node, except for connections. `others` includes what root holds, except for
-# changes.
+# In the store, root's limits are also the totals for the whole node, except for connections. What root holds counts
+# against `others` too, except for changes.
 STORE = Listener(
     title="The store",
     address="`store.sock`",
@@ -162,7 +174,7 @@ ENGINE = Listener(
     },
 )
 
-PEER_REQUESTS = Listener(
+PEER_REQUESTS = Listener(  # The local socket of the peer RPC service.
     title="Requests to other nodes",
     address="`courier.sock`",
     files=("peer_requests/service.py",),
@@ -182,7 +194,7 @@ PEER_REQUESTS = Listener(
     },
 )
 
-LOGIN = Listener(
+LOGIN = Listener(  # The socket on which local users request a login link for the web console.
     title="Links to the console",
     address="`door.sock`",
     files=("peer_requests/service.py",),
@@ -192,6 +204,7 @@ LOGIN = Listener(
     },
 )
 
+# The socket through which the unprivileged console process authenticates users and reaches the manager.
 CONSOLE_BACKEND = Listener(
     title="The console's way to the manager",
     address="`m.sock` in the console's own directory",
@@ -221,6 +234,7 @@ CONSOLE_BACKEND = Listener(
     },
 )
 
+# The socket through which the unprivileged receiver of answers (`ANSWERS`) reaches the manager.
 ANSWERS_BACKEND = Listener(
     title="The way of answers to the manager",
     address="a socket of the user `quorate-answers`",
@@ -257,6 +271,7 @@ QUORUM_DISK = Listener(
     requests={"Question": Rule("ask the disk as an arbiter", _ROOT)},
 )
 
+# The socket on which a new watchdog feeder process receives the open watchdog from the previous one.
 WATCHDOG = Listener(
     title="The next watchdog feeder",
     address="a socket in the run directory, during a reload",
@@ -264,6 +279,7 @@ WATCHDOG = Listener(
     requests={"Handed": Rule("hand over the open watchdog", _ROOT)},
 )
 
+# The socket of the process that holds the volume exports (the devices behind this node's iSCSI targets).
 VOLUME_EXPORT = Listener(
     title="The keeper of exported volumes",
     address="`socket` in its own directory",

@@ -140,6 +140,7 @@ def parse_metadata(data: bytes, agent: str = "") -> Metadata:
     no metadata XML.
     """
     if len(data) > METADATA_BYTES_MAX:
+        # `say` builds a localized message from its code and fields.
         raise _error(agent, say("agents.too-long", size=len(data), most=METADATA_BYTES_MAX))
     start = data.find(b"<")
     if start < 0:

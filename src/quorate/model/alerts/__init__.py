@@ -5,8 +5,12 @@ This module defines how an alert is read with its recipients, attributes and fil
 those of its alert, and attribute sets may have date rules. It also defines the kinds of events, and which filter passes
 each. `core/alerts` decides when an event occurs, and `host/alerts` runs the agents.
 
-Besides Pacemaker's kinds (node, fencing, resource, attribute), quorate has its own. They pass the filter of the class
-named in `OWN_KINDS`, unless the alert's meta attribute `quorate-kinds` lists the wanted kinds ("none" for none).
+Besides Pacemaker's kinds of events (node, fencing, resource, attribute), quorate has its own. `OWN_KINDS` assigns each
+of those to a class of Pacemaker's <select>, and the event passes if that class is selected. An alert can instead list
+the wanted kinds in its meta attribute `quorate-kinds` ("none" for none).
+
+An alert can also carry a *question*, which asks an operator whether the services of a lost node should fail over. Names
+call that failover a "takeover".
 
 Source: Pacemaker Explained, "Alerts"; calls of alert agents recorded on a 2.1.5 cluster.
 """
@@ -39,7 +43,7 @@ OWN_KINDS = {
     "quorum": "nodes",
     "link": "nodes",
     "split-brain": "nodes",
-    "arbiter": "nodes",
+    "arbiter": "nodes",  # Events about an external tie-breaker.
     "configuration": "nodes",
     "storage": "nodes",
     "update": "nodes",
@@ -233,10 +237,11 @@ class AlertEvent(msgspec.Struct, frozen=True, kw_only=True):
     at: int  # CLOCK_BOOTTIME, in ns.
     wall: int  # Wall-clock time, in seconds.
     values: dict[str, str]  # The CRM_alert_* variables by their plain names (node, desc, task, ...).
-    # The code of a log message. If `values` has no description, the host builds one from this code and `fields`.
+    # The code of a log message. If `values` has no description, `host/alerts` builds one from this code and `fields`.
     code: str = ""
     fields: dict[str, str] = {}
-    wall_us: int = 0  # The exact wall-clock time, set by the host when it stores the event; 0 until then.
+    # The exact wall-clock time, set by `host/alerts` when it stores the event; 0 until then.
+    wall_us: int = 0
     question: TakeoverQuestion | None = None
 
 
@@ -258,7 +263,7 @@ class AlertDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
 class LastReported(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
     """A journal record: the state that was last reported for a subject. An empty state means none."""
 
-    subject: str
+    subject: str  # What the state is about, such as "node:NAME".
     state: str
     wall: int  # Wall-clock time, in seconds.
 

@@ -24,7 +24,9 @@ ARBITERS_MAX = 8
 
 LEASE_MS_DEFAULT = 8_000
 TIMEOUT_MS_DEFAULT = 2_000
-COMING = " (next)"  # The name suffix of an arbiter that is asked before the settings that add it are in force.
+# While a settings change that adds an arbiter is not yet in force, the new arbiter is asked under its name plus this
+# suffix.
+COMING = " (next)"
 DRIFT_PPM_DEFAULT = 10_000  # 1 %: how much faster or slower another machine's clock may run.
 
 
@@ -221,7 +223,9 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
 
 
 def option_errors(kind: str, options: Mapping[str, str]) -> Iterator[tuple[str, Sentence, Sentence]]:
-    """Yield (name, problem, remedy) for each invalid or missing option of an arbiter."""
+    """Yield (name, problem, remedy) for each invalid or missing option of an arbiter. Problem and remedy are localized
+    messages, which `say` builds from their codes.
+    """
     known_options = {option.name: option for option in KIND_OPTIONS[kind]}
     for name, value in options.items():
         if name not in known_options:
@@ -293,7 +297,8 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
     lease_ms: int = LEASE_MS_DEFAULT  # How long a grant lasts without renewal.
     timeout_ms: int = TIMEOUT_MS_DEFAULT  # An answer that takes longer counts as none.
     interval_ms: int = 2_000  # The time between two requests.
-    # The serving node holds the grant at all times. Otherwise it is requested only once a node is lost ("smart").
+    # If true, the node that runs the services holds the grant at all times. Otherwise the grant is requested only once
+    # a node is lost (the "smart" mode).
     hold: bool = False
     drift_ppm: int = DRIFT_PPM_DEFAULT  # See `DRIFT_PPM_DEFAULT`.
     options: dict[str, str] = {}  # The options of the kind, as text by name.
@@ -355,8 +360,10 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         return max(self.lease_ms, -(-needed_ms * 1_000_000 // (1_000_000 - self.drift_ppm)))
 
     def lease_for_cluster(self, nodes: int, token_ms: int) -> int:
-        """Return the lease to request in a cluster of this size. With two nodes, only a node that is alone needs the
-        arbiter, and it asks directly.
+        """Return the lease to request in a cluster with `nodes` nodes.
+
+        With two nodes, a node needs the arbiter only when it is alone, and then it asks the arbiter itself. So the
+        longer lease of `lease_for_token` is not needed.
         """
         return self.lease_for_token(token_ms) if nodes > 2 else self.lease_ms
 
@@ -373,9 +380,13 @@ class Operation(enum.Enum):
 class Question(msgspec.Struct, frozen=True, kw_only=True):
     """A request to an arbiter.
 
-    `epoch` and `lineage` identify the version of the configuration, by the rules of the replicated log. An arbiter
-    records (epoch, lineage, holder). It refuses a node with an older lineage, or with an older epoch within the same
-    lineage.
+    `epoch` and `lineage` identify the version of the configuration, by the rules of the replicated log. The epoch grows
+    with each new membership, like a Raft term. The lineage is the last epoch that counts for the configuration: its
+    starting state is known to be on the disks of a majority, or all remaining nodes changed the configuration in it
+    while the absent ones were known to be stopped.
+
+    An arbiter records (epoch, lineage, holder). It refuses a node with an older lineage, or with an older epoch within
+    the same lineage.
     """
 
     arbiter: str  # The name of the arbiter.
@@ -388,8 +399,9 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     lease_ms: int
     token: int = 0  # The fencing token of the grant that is renewed or released.
     members: tuple[str, ...] = ()  # The nodes of the partition, for display.
-    # The arbiter's own settings. They are set if a settings change has given its name to another arbiter, because the
-    # host may still know the previous one under that name.
+    # The settings of the arbiter that is meant. They are included if a settings change has reassigned the name
+    # `arbiter` from one third party to another, because `host/arbiters` may still know the previous one under that
+    # name.
     party: Arbiter | None = None
 
 
@@ -399,7 +411,7 @@ class Verdict(enum.Enum):
     GRANTED = "granted"  # Vote: the requester has the grant, for `lease_ms` from the time of its request.
     HELD = "held"  # Vote: another node holds the grant.
     STALE = "stale"  # Vote: a node with a newer configuration has been recorded.
-    FREE = "free"  # Vote, in reply to QUERY and RELEASE: no node holds the grant.
+    FREE = "free"  # Vote, in reply to LOOK and RELEASE: no node holds the grant.
     CLEAR = "clear"  # Veto: no objection.
     OBJECTS = "objects"  # Veto: an objection.
     SILENT = "silent"  # No answer in time, or none that can be trusted.

@@ -234,6 +234,7 @@ def unsupported_xpaths(top: Element) -> Iterator[tuple[str, Sentence]]:
         is_patch = element.tag == "change-attr"
         xpath = element.get("value" if is_patch else "xpath")
         if xpath is not None and not (is_patch and element.get("name") != "xpath") and not is_supported(xpath):
+            # `say` builds a localized message from its code and fields.
             yield element.get("id", "xpath"), say("configuration.slow-list", xpath=xpath[:200])
 
 

@@ -72,6 +72,9 @@ class ChangeChecker:
         return reports or self._check_escalation(edit, after)
 
     def _check_removals(self, edit: Edit) -> list[Diagnostic]:
+        """Return errors for the elements that the user may not remove. `_refusal` takes the code of the localized
+        message.
+        """
         return [
             self._refusal("configuration.acl-delete", removed)
             for _, _, removed in edit.removed
@@ -167,6 +170,9 @@ class ChangeChecker:
         return _acl_diagnostic(message, element, say("configuration.acl-permit"))
 
     def _escalation_error(self, code: str, element: Element) -> Diagnostic:
+        """Return the error for a change that widens the user's own permissions. `code` is that of the localized
+        message.
+        """
         return _acl_diagnostic(say(code, user=self._user), element, say("configuration.acl-governors"))
 
 

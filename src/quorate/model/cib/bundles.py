@@ -19,8 +19,8 @@ NODE = (
     # The meta attribute that names the guest node, in the actions of a container and its connection.
     "bundle_node"
 )
-# An attribute of the CIB's root that only the scheduler sees. It lists the members that run an older release, which
-# cannot run resources inside bundles.
+# An attribute of the CIB's root that only the scheduler sees. It lists the cluster nodes whose quorate release is too
+# old to run resources inside bundles.
 OLD_MEMBERS_ATTRIBUTE = "bundles-rest"
 
 HOST_KEY_DIRECTORY = "/run/quorate-bundles"  # On the container's host: one key file for each guest node.
@@ -96,9 +96,10 @@ def has_guest_nodes(cib: Cib) -> bool:
 
 
 def copy_with_old_members(cib: Cib, members: tuple[str, ...]) -> Cib:
-    """Return a copy of the CIB that tells the scheduler that these members run an older release.
+    """Return a copy of the CIB that tells the scheduler that these cluster nodes run an older release.
 
-    Such members could alternate with newer ones as DC, and each DC would restart the containers with its own command.
+    The DC role could alternate between such nodes and newer ones, and each DC would then restart the containers with
+    its own command.
     """
     marked_cib = cib.copy()
     marked_cib.root.set(OLD_MEMBERS_ATTRIBUTE, " ".join(members))

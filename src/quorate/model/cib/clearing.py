@@ -21,11 +21,14 @@ from .status_marks import is_sought
 def clear_history(cib: Cib, cleanup: HistoryCleared) -> bool:
     """Clear operations and failures, and return whether anything changed.
 
-    A resource whose state is then unknown gets probed, even if it is no longer configured. With `failures_only`, the
-    recorded failure is removed, and a resource whose last operation failed loses its whole history. Otherwise the
-    resource's whole history is removed, or with `operation` the records of that operation. Pending operations stay,
-    because they are known to be running (but a deleted resource leaves nothing). A filter that is None matches
-    everything. Without `history`, only the fail counts and their recorded failures are removed.
+    The fields of `cleanup` decide what is removed. A filter that is None matches everything.
+    - With `failures_only`, the recorded failure is removed. A resource whose last operation failed loses its whole
+      history.
+    - Otherwise the resource's whole history is removed, or with `operation` the records of that operation. Pending
+      operations stay, because they are known to be running; but a deleted resource leaves nothing.
+    - Without `history`, only the fail counts and their recorded failures are removed.
+
+    A resource whose state is then unknown gets probed, even if it is no longer configured.
     """
     changed = False
     for state in _node_states(cib, cleanup):
@@ -67,6 +70,7 @@ def _clear_operations(state: Element, cleanup: HistoryCleared) -> bool:
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
         if not cleanup.concerns(element.get("id", "")):
             continue
+        # A "sought" history is already cleared: it only says that the resource may run there and must be probed.
         if is_sought(element):
             continue
         if cleanup.operation is None and not cleanup.failures_only:

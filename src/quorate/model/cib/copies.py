@@ -1,9 +1,9 @@
 """Record resources that were found active on several nodes although they may run only once. This may be the only trace
 of a split brain.
 
-Their data may be damaged, and the cluster resolves the state within seconds. So the finding is kept until the
-resource's history is cleaned up. It is stored as a transient attribute on each of the nodes, because a node loses its
-own attributes when it restarts.
+The data of such a resource may be damaged, but the cluster resolves the state within seconds, so an operator could miss
+it. The finding is therefore kept until the resource's history is cleaned up. It is stored as a transient attribute on
+each of the nodes, because a node loses its own attributes when it restarts.
 """
 
 from __future__ import annotations

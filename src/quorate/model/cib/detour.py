@@ -6,9 +6,9 @@ enforces the constraint. So the resource returns home whatever happens to the no
 has to be undone. The constraint has the same ID as one from `crm resource move`, so `crm resource clear` removes it at
 any time, and a resource has only one.
 
-If the drill cuts the home node's power, nothing may move before that, and the resource must go to the target node
-however quickly the home node reboots. So both nodes get the same score, but the home node only while it has a marker
-attribute, which it loses when it is powered off.
+A drill may instead cut the home node's power. Then nothing may move before the cut, and after it the resource must go
+to the target node, however quickly the home node reboots. So both nodes get the same score. But the home node gets it
+only while it has a marker attribute, which it loses when it is powered off.
 
 A rolling update of the nodes can move services in the same way, so that they return home even if the node that leads
 the update is lost.

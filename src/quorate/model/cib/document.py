@@ -42,7 +42,9 @@ REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then", "template", "id-ref"
 # Omitted from the digest of patch sets, because they record who wrote the document and not its content.
 _VOLATILE_ATTRIBUTES = (b"crm-debug-origin", b"cib-last-written", b"update-origin", b"update-client", b"update-user")
 
-_document_numbers = itertools.count(1)  # A document's number is the upper part of its `configuration_changes`.
+# Numbers the `Cib` objects. That number is the upper 32 bits of `Cib.configuration_changes`, so no two documents share
+# a value.
+_document_numbers = itertools.count(1)
 
 _id_path = cast("Callable[..., list[Element]]", etree.XPath("//*[@id=$id]", smart_strings=False))
 _text_path = cast("Callable[..., list[etree._ElementUnicodeResult]]", etree.XPath("//text()"))
@@ -105,6 +107,7 @@ def parse_fragment(data: bytes, *, recover: bool = False) -> Element:
     """
     if len(data) > BYTES_MAX:
         message, remedy = (
+            # `say` builds a localized message (a `Sentence`) from its code and fields.
             say("configuration.too-large", size=len(data)),
             say("configuration.size-bound", most=BYTES_MAX),
         )
@@ -230,10 +233,10 @@ class Cib:
 
     @classmethod
     def restore(cls, root: Element, changes: int) -> Cib:
-        """Restore a document from another process, with its value of `configuration_changes`, on which caches there
-        were keyed.
+        """Restore a document that was saved by another process.
 
-        Documents that are created later get greater values.
+        `changes` is the value that `configuration_changes` had there. It is kept, because that process used it as a
+        cache key. Documents that are created later get greater values.
         """
         global _document_numbers
         cib = cls(root)
@@ -270,8 +273,8 @@ class Cib:
         return child
 
     def section(self, name: str | None) -> Element | None:
-        """Return the element for a scope name in `SECTIONS`, or None if an optional section is absent. Raises
-        ValueError for an unknown name.
+        """Return the element for a scope name in `SECTIONS`, or None if an optional section is absent. Raises SaidError
+        (a ValueError with a localized message) for an unknown name.
         """
         if name is None or name in ("all", "cib"):
             return self._root

@@ -162,6 +162,7 @@ class Edit:
     def remove(self, element: Element) -> None:
         parent = element.getparent()
         if parent is None:
+            # `SaidError` is a ValueError with a localized message, which `say` builds from its code.
             raise SaidError(say("configuration.root-stays"))
         is_indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
         self._count_change(is_indexed)

@@ -1,8 +1,10 @@
 """Find the failed operation for which a node is fenced: the resource, and the error that its agent reported.
 
 If a resource has several failures on the node, a failed stop counts as the cause, and otherwise the newest. This module
-also interprets a cause in the fencing history (`failed_resource`, `is_requested`). Causes that were written by earlier
-releases have no message code, only a text.
+also interprets a cause in the fencing history (`failed_resource`, `is_requested`).
+
+A cause has the type `Said`: either a `Sentence` (a message code with fields, built by `say`) or plain text. Causes that
+were written by earlier releases are plain text.
 """
 
 from __future__ import annotations
@@ -71,6 +73,7 @@ def _has_failed(record: Element) -> bool:
     is_failure = has_failed(
         number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", "")
     )
+    # That attribute marks the stop of a resource that was never known to be active there.
     return is_failure and record.get(NEVER_STARTED_ATTRIBUTE) != "true"
 
 

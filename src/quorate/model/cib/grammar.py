@@ -4,6 +4,8 @@
 load. So old and new spellings are both accepted (master and clone, Master and Promoted, acl_user and acl_target). Free
 content (the status section) is not described.
 
+`say` builds a localized message (a `Sentence`) from its code; `Said` is such a message or plain text.
+
 Source: Pacemaker Explained and the schemas of Pacemaker 1.0 to 4.0, whose results on the scheduler corpus are compared
 in tests/property/test_cib_schema.py.
 """

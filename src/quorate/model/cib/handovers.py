@@ -2,10 +2,11 @@
 running.
 
 A private node attribute marks the node during the reload. The new manager (quorate's main daemon on the node) takes
-over what the previous one ran, so the node's history stays valid, with two exceptions. First, no service is monitored
-until its monitor is requested again. Second, a resource is probed, as after any start of a manager, if its state is
-ambiguous in the history or if the node itself remembers another state: the node may have stopped or started the
-resource while it was cut off.
+over what the previous one ran, so the node's history stays valid, with two exceptions:
+- No service is monitored until its monitor is requested again.
+- A resource is probed, as after any start of a manager, if the history does not show its state clearly. It is also
+  probed if the node itself remembers another state, because the node may have stopped or started the resource while it
+  was cut off.
 """
 
 from __future__ import annotations
@@ -40,8 +41,8 @@ def hand_over_history(cib: Cib, node: str, active: Collection[str], *, trust_mig
     """Update a node's history when its new manager has joined, in the same boot.
 
     `active` lists the resources that may run there, according to what the previous manager left behind. With
-    `trust_migrations`, the state of a resource that arrived by live migration also counts as unambiguous; members of an
-    earlier release probe for it instead.
+    `trust_migrations`, the state of a resource that arrived by live migration also counts as unambiguous. Nodes of an
+    earlier release probe such a resource instead.
     """
     suffixes = ("_last_0", "_migrate_from_0") if trust_migrations else ("_last_0",)
     unambiguous_histories = [history for history in _histories(cib, node) if _is_unambiguous(history, suffixes)]
@@ -90,6 +91,7 @@ def _is_unambiguous(history: Element, suffixes: tuple[str, ...]) -> bool:
         record for record in history.iterchildren("lrm_rsc_op") if record.get("interval", "0") == "0"
     ]
     is_pending = any(number_in(record, "op-status") == status.PENDING for record in non_recurring_records)
+    # A "sought" resource is waiting for a probe, and an arriving one is being migrated to this node.
     if is_pending or is_sought(history) or ARRIVING_FROM_ATTRIBUTE in history.attrib:
         return False
     state = _resource_state(_latest_record(history, suffixes))

@@ -3,10 +3,11 @@ maintenance mode.
 
 Tickets are part of the status, which is not stored on disk. A service that has kept running would find its ticket lost,
 and be stopped or have its node fenced. So the last node to leave records the grants in one of its transient attributes.
-That attribute is stored and reported like the services that still run on a departed node (`holdings`), and is dropped
-when the node reboots. The DC then restores the grants (`core/controller/tickets`).
+Only the last node does so, because any other could miss a revocation.
 
-Only the last node records them, because any other could miss a revocation.
+A *holder* is a node that has left the cluster while services may still run on it (see `holdings`). A holder's state is
+stored on disk and reported, and is dropped when the node reboots. The attribute is kept in the same way. When the
+cluster starts again, the DC restores the grants from it (`core/controller/tickets`).
 """
 
 from __future__ import annotations

@@ -116,7 +116,8 @@ def keep_only_histories(cib: Cib, node: str, resources: Collection[str]) -> None
 
 
 def reset_history_for_probing(cib: Cib, node: str, keep: Collection[str] = ()) -> None:
-    """Reset the history of a node whose new manager does not know what is running, and has not been asked to leave.
+    """Reset the history of a node whose new manager does not know what is running. The new manager has not been asked
+    to shut down, so the `shutdown` attribute is cleared too.
 
     A configured resource is marked as sought, so that it is probed even if it is deleted before it was found. A
     resource that is no longer configured is remembered, so that it can be stopped. Everything else about the node stays
@@ -202,8 +203,10 @@ def forget_history(resource: Element) -> None:
 
 
 def _counts_as_stopped(resource: Element) -> bool:
-    """Return whether the scheduler treats the resource as stopped: the agent could not even probe it, or failed to stop
-    what never started.
+    """Return whether the scheduler treats the resource as stopped.
+
+    That is so if the probe failed because of invalid parameters, or if a stop failed for a resource that was never
+    started there.
     """
     newest = newest_record(resource)
     if newest is None:
@@ -228,8 +231,10 @@ def is_stop_of_never_started(cib: Cib, node: str, resource: str, operation: str)
 
 
 def mark_never_started(cib: Cib, node: str, resource: str) -> None:
-    """Mark a stop as that of a resource that never started. The mark is kept on the stop, because the stop's record
-    replaces the evidence.
+    """Mark the stop of a resource that was never started on the node.
+
+    The stop's record replaces the earlier records, which showed that the resource never started. So the mark is put on
+    the stop's record.
     """
     history = _history(cib, node, resource)
     for record in history.iterchildren("lrm_rsc_op") if history is not None else ():

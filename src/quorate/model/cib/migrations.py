@@ -158,4 +158,4 @@ def probe_unconfirmed_arrivals(cib: Cib) -> None:
                 is not None
             )
             if not has_source_record and not any(record.get("op-status") == str(PENDING) for record in history):
-                mark_sought(history)
+                mark_sought(history)  # "Sought" means that the resource may run there and must be probed.

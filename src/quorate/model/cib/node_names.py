@@ -28,7 +28,8 @@ _NODE_NAME_ATTRIBUTES = {
 }
 _HOST_LIST, _HOST_MAP = "pcmk_host_list", "pcmk_host_map"
 _MAP_PARAMETERS = (_HOST_MAP, "pcmk_delay_base", "pcmk_delay_max")
-_ELECTORATE = "quorate-electorate"  # A cluster property whose value lists node names, separated by spaces.
+# A cluster property that lists the names of the voting nodes, separated by spaces.
+_ELECTORATE = "quorate-electorate"
 _NODE_TAGS = ("node", "node_state", "lrm_rsc_op")  # These elements are removed together with the node.
 
 
@@ -36,7 +37,7 @@ class NodeReference(msgspec.Struct, frozen=True, kw_only=True):
     """A reference to a node in the configuration."""
 
     id: str  # The ID of the constraint, fencing level or resource.
-    what: Said  # A description of the reference.
+    what: Said  # A description of the reference, as a localized message or plain text.
     # True if it certainly refers to the node. False if a value merely contains the name as a word.
     is_certain: bool = True
 

@@ -67,13 +67,16 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     writer: str | None = None  # Stored as update-user; the default is `user`.
     # ACL rules that apply instead of the user's permissions in the CIB.
     within: tuple[acl.AclRule, ...] | None = None
-    accepted: bool = False  # The operation was checked when it was first made, and is only being replayed.
+    # The operation was checked when it was first made, and is only being replayed. ACLs and the schema are not checked
+    # again.
+    accepted: bool = False
 
 
 class _RefusedError(Exception):
     """Aborts an operation. `outcome` is the result that `apply` returns for it."""
 
     def __init__(self, rc: int, message: Said, *reports: Diagnostic) -> None:
+        """`rc` is the exit code, and `message` is a localized message (from `say`) or plain text."""
         self.outcome = failure(rc, message, *reports)
 
 
@@ -507,7 +510,9 @@ class _DeletionFinder:
             and "id" not in pattern.attrib
             and _has_attributes(self._start, attributes)
         ):
-            return self._start  # Deleting it again is refused. The outcome must be the same in every release.
+            # Return the deleted section, so that deleting it again is refused. All nodes apply the same operation, so
+            # the outcome must be the same in every release.
+            return self._start
         key = (str(pattern.tag), frozenset(attributes))
         if key not in self._remaining:
             self._remaining[key] = self._matching_elements(str(pattern.tag), attributes, pattern.get("id"))

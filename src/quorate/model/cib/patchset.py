@@ -164,6 +164,7 @@ def _match_comments(
             positions.setdefault((new_children[position].text or "", next_kept), deque()).appendleft(position)
         next_kept = kept_elements.get(position, next_kept)
     kept_children = set(kept_elements.values())
+    # Each old comment, with the kept element that it precedes.
     owners: list[tuple[Element, Element | None]] = []
     next_kept = None
     for child in reversed(old_children):
@@ -198,6 +199,7 @@ def _copy_attributes(edit: Edit, target: Element, source: Element) -> None:
 
 
 def _sibling_key(child: Element) -> tuple[str, str]:
+    """Return the key by which a child is matched: its tag, and "=" plus its ID, "&" plus its id-ref, or ""."""
     if is_comment(child):
         return ("comment()", "")
     id = child.get("id")
@@ -376,7 +378,9 @@ def _create_and_move(edit: Edit, placements: list[tuple[Element, Element]]) -> N
             child_list.parked_count -= 1
             if (
                 target in moved_elements or index < 0
-            ):  # This happens only if an element is named twice. The outcome must be the same in every release.
+                # This happens only if an element is named twice. All nodes apply the same patch set, so the outcome must be
+                # the same in every release.
+            ):
                 siblings = [sibling for sibling in parent if sibling is not target]
                 edit.move(
                     target, siblings[index] if -len(siblings) <= index < len(siblings) else None, always=index < 0

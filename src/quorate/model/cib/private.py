@@ -1,12 +1,15 @@
 """Private node attributes (`attrd_updater --private`). All cluster members store them in the node's state, but they are
-hidden from users.
+hidden from users. A *member* is a full cluster node, as opposed to a remote node.
 
-They have the same lifetime as transient attributes. Clients that read or change the configuration or the status get the
-document without them (`without_private`), and so does the scheduler.
+Private attributes have the same lifetime as transient ones. Clients that read or change the configuration or the status
+get the document without them (`without_private`), and so does the scheduler.
 
-An attribute is private on all members or on none; the member that sets it first decides. A remote node follows the
-members, and decides about other names for itself alone (`set_attribute`). Before version `MEMBERS_PRIVACY` of the
-replicated log's rules, the first node of any kind decided for all (`is_private`, `can_become_private`).
+Whether an attribute is private is decided by the rules of the replicated log, which have version numbers:
+- Since the version `MEMBERS_PRIVACY` (`set_attribute`), an attribute is private on all members or on none, and the
+  member that sets it first decides. If the members have a private attribute of that name, it is private on remote nodes
+  too. For any other name, a remote node decides for itself alone.
+- Before that version (`is_private`, `can_become_private`), the first node that set the attribute decided for all, even
+  if it was a remote node.
 """
 
 from __future__ import annotations
@@ -39,8 +42,8 @@ INTERNAL_ATTRIBUTE_NAMES = frozenset(
         "quorate-update",
     )
 )
-# Marks a member's nvpair that is private because a member requested it. Earlier releases did not record who had
-# requested it.
+# An XML attribute that marks a member's nvpair as private at the request of a member. Earlier releases did not record
+# who had made the request.
 _REQUESTED_BY_MEMBER = "chosen"
 _PUBLIC_SET_PATHS = tuple(f"transient_attributes/{kind}" for kind in status.SET_TYPES)
 

@@ -1,8 +1,9 @@
 """Relaxed start conditions for resources whose `requires` meta attribute is `quorum` or `nothing`.
 
 Usually a node may start or promote a resource only when failover is safe: it has quorum, and every lost node has been
-fenced or waited for. Only an explicit `requires` in the configuration lowers that. Its default does not, because the
-default is `quorum` even where a waiting time replaces the fence device.
+fenced or has had the time to stop its services. Only an explicit `requires` in the configuration relaxes that. The
+default value of `requires` does not. The default is `quorum` even in a cluster that waits for lost nodes instead of
+fencing them, and there the wait must not be skipped.
 
 The scheduler writes the lower requirement into the meta attributes of the action, and the controller and the executor
 read it there. An earlier release ignores it, and waits.

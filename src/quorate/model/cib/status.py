@@ -292,7 +292,7 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
     if result.restart_digest is not None:
         values |= {"op-force-restart": result.restart_parameters or "", "op-restart-digest": result.restart_digest}
     if is_failure:
-        values |= {
+        values |= {  # `result.said` is the failure reason as a localized message.
             name: xml_text(value) for name, value in status_marks.localized_reason_attribute(result.said).items()
         }
     if result.secure_digest is not None:

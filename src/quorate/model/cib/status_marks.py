@@ -1,7 +1,8 @@
-"""The marks that quorate adds to Pacemaker's status section.
-
-They show that an operation is pending, that a resource was never seen running on a node, that a resource is *sought*
-(it may run on a node and must be probed), and why an operation failed.
+"""The marks that quorate adds to Pacemaker's status section. There are four kinds, each explained below:
+- pending: this cluster has requested the operation, and it has no result yet.
+- never seen: all that is known of a resource on a node is that its agent has failed since the node booted.
+- sought: the resource may run on the node, nothing else is known, and it must be probed.
+- the reason why an operation failed, in a form that can be translated.
 """
 
 from __future__ import annotations
@@ -23,15 +24,16 @@ PENDING_ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text 
 
 # The marks of a resource that was never seen running on a node: the probe after the node's boot failed, and perhaps the
 # following stop too. An agent may need something that starts later than the cluster, such as a daemon or a mount. Its
-# failure is then no reason to think that the resource runs there, least of all while it runs on another node. The
-# records of such a probe and stop are marked. That is safe because the node's state shows that the replicated log has
-# everything the cluster has done there since the node booted (`FOLLOWED_SINCE_BOOT`). `core/replication/unseen` writes
-# the marks, and `core/scheduler/facts/unseen` interprets them.
+# failure is then no reason to think that the resource runs there, least of all while it runs on another node. So the
+# records of such a probe and stop are marked. This is safe only if the cluster cannot have started the resource there
+# unnoticed. `FOLLOWED_SINCE_BOOT` on the node's state shows that: it says that the replicated log has everything that
+# the cluster has done on the node since its boot. `core/replication/unseen` writes the marks, and
+# `core/scheduler/facts/unseen` interprets them.
 
 FOLLOWED_SINCE_BOOT = "followed-since-boot"  # An attribute of a node_state.
 NEVER_SEEN = "never-seen"  # An attribute of an operation record.
 NEVER_SEEN_SUSPENDED = (
-    # Replaces NEVER_SEEN while a member of an earlier release is present; only the scheduler uses it.
+    # Replaces NEVER_SEEN while a node of an earlier release is in the cluster. Only the scheduler uses it.
     "never-seen-before"
 )
 RETRY_COUNT, RETRIED_AT = (
@@ -123,7 +125,7 @@ def localized_reason_attribute(reason: Sentence | msgspec.UnsetType) -> dict[str
 
 def exit_reason(record: Element) -> Said:
     """Return why the operation of an `lrm_rsc_op` failed: as a localized message, or as plain text if that cannot be
-    decoded.
+    decoded. The type `Said` covers both.
     """
     text, encoded = record.get(EXIT_REASON) or "", record.get(LOCALIZED_REASON)
     if not text or encoded is None:

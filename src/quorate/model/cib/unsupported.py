@@ -14,7 +14,7 @@ from quorate.model.values import is_true
 
 from .document import Cib, CibError, Element, parse_fragment
 
-# Agents that cannot work without the DLM, unlike those that `dlm_users` finds.
+# Agents that cannot work without the DLM. `dlm_users` finds other resources, which only usually need it.
 DLM_DAEMON_AGENTS = ("controld", "o2cb", "clvm")
 _RAID_AGENTS = ("Raid1", "mdraid")
 _KEYWORDS = (

@@ -1,9 +1,10 @@
 """The state of a rolling update in the CIB, and its marks for the scheduler (docs/decisions/0410).
 
 The state is in an internal property set, which clients cannot read or replace (`core/replication/guard`).
-The same set holds the marks: the node that is being drained, and the services that prefer an updated node. Clients that
-read the CIB find the same marks on each `format_node_state`, so that their scheduler decides as the cluster's does. The marks
-are separate from `standby`, which belongs to the user.
+
+The same set holds the marks: the node that is being drained, and the services that prefer an updated node so that they
+are tried there. Clients that read the CIB find the same marks on each `node_state`, so that their scheduler decides as
+the cluster's does. The marks are separate from `standby`, which belongs to the user.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ def property_set_xml(updates: Updates | None) -> bytes:
     """Return the XML of the property set for a CIB change. If `updates` is None, return the XML for deleting the set."""
     element = etree.Element("cluster_property_set", id=UPDATE_SET_ID)
     if updates is not None:
-        run = updates.run
+        run = updates.run  # The current rolling update, or None.
         preferences = " ".join(f"{service}={node}" for service, node in run.trial_placements) if run is not None else ""
         for name, value in (
             (UPDATE_SET_ID, updates.text),
@@ -100,7 +101,7 @@ def preferred_nodes(root: Element) -> list[tuple[str, str]]:
 
 @contextmanager
 def with_update_marks(cib: Cib) -> Iterator[None]:
-    """Put the marks of an update on the `format_node_state` of their nodes for the duration of the block."""
+    """Put the marks of an update on the `node_state` of their nodes for the duration of the block."""
     options = cib.section("crm_config")
     if not _update_property(options, _DRAINED_MARK) and not _update_property(options, _PREFERRED_MARK):
         yield

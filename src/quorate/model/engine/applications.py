@@ -1,11 +1,13 @@
 """The messages of named application groups (like Corosync's CPG), on the engine's local socket and between the nodes.
 
-The engine is the membership and messaging layer, and the manager is the resource management daemon on top of it. This
-module defines only the messages and their encoding. `core/groups` decides who is in a group and what is delivered when,
-and `quorate.group` is the public interface for programs.
+The engine is the membership and messaging layer, and the manager is the resource management daemon on top of it. A
+*view* is one agreed membership, of the engine or of a group. This module defines only the messages and their encoding.
+`core/groups` decides who is in a group and what is delivered when, and `quorate.group` is the public interface for
+programs.
 
-Application messages share the agreed order with the manager's messages. They begin with two bytes (`ENVELOPE_PREFIX`)
-with which no message of the manager begins, because 0xC1 is unused in msgpack. If one does anyway, it is wrapped.
+Application messages share the agreed order with the manager's messages. To tell them apart, they begin with two bytes
+(`ENVELOPE_PREFIX`). The manager's messages do not normally begin with those, because 0xC1 is unused in msgpack. If one
+does anyway, it is sent as a `Wrapped`.
 """
 
 from __future__ import annotations
@@ -21,7 +23,8 @@ NAME_CHARACTERS_MAX: Final = 64
 RESERVED_PREFIX: Final = "quorate."  # The prefix of quorate's own groups, which only root may join.
 ENVELOPE_PREFIX: Final = b"\xc1G"
 
-# The engine's membership view (counter, coordinator, minor), and a count of the group's changes within it.
+# The three parts of the engine's `ViewId` (counter, coordinator, minor), and a count of the group's changes within that
+# view.
 GroupViewId = tuple[int, int, int, int]
 
 

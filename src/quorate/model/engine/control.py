@@ -1,7 +1,8 @@
 """Operator requests on the local socket of the engine (the membership and messaging layer): query the state of its
 encryption keys, and reload the key file.
 
-Only root and the engine's own user may send them. Keys are identified by their epoch number.
+Only root and the engine's own user may send them. Keys are identified by their epoch, a generation number that advances
+with each key rotation.
 """
 
 from __future__ import annotations

@@ -151,12 +151,12 @@ class NewerSettingsSeen(msgspec.Struct, frozen=True, kw_only=True, tag="settings
     to.
     """
 
-    agreed: Agreed
+    agreed: Agreed  # The settings that all nodes share, as that peer has them.
 
 
 class EngineGone(msgspec.Struct, frozen=True, kw_only=True, tag="gone"):
-    """The engine itself has died; the driver generates this event. Until a new view arrives, this node may only stop
-    resources.
+    """The engine itself has died. The manager's connection to the engine generates this event. Until a new view
+    arrives, this node may only stop resources.
     """
 
     cause: str

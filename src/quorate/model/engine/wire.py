@@ -1,8 +1,20 @@
-"""The wire format of the embedded engine: the cleartext header, the packets, and their codec.
+"""The wire format of the embedded engine (membership and ordered messaging): the cleartext header, the packets, and
+their codec.
+
+Terms:
+- view: one agreed membership. A *round* is an attempt to agree on the next view.
+- coordinator: the node that numbers all messages of a view, which defines their order.
+- manager: the resource management daemon that uses a node's engine.
+- submission: one message that a node has handed to its engine to be ordered.
+- block: the unit that the coordinator numbers. It holds whole submissions, or a fragment of one.
+- incarnation: a 128-bit number that identifies one start of an engine. A *run* is its low 63 bits; packets use it where
+  the whole incarnation would waste space. A manager has an incarnation of its own.
+- key epoch: the generation number of the cluster's key.
+- agreed settings: the settings that all nodes share. Their epoch is their version number.
 
 This module defines the 32-byte header (sent in clear, and bound to the body as associated data) and the packets with
-their msgpack form. The host does the encryption, core/messaging/replay.py does replay protection and admission, and
-core/messaging/engine.py handles the packets.
+their msgpack form. The package `host` does the encryption, core/messaging/replay.py does replay protection and
+admission, and core/messaging/engine.py handles the packets.
 
 A datagram is `header (32 bytes) || AEAD(key, nonce, associated data = header, body = encode(packet))`. The key depends
 on (cluster name, key file, sender, incarnation, key epoch). The nonce depends on (link, sequence), so a sequence number
@@ -13,10 +25,6 @@ supports; a heartbeat also gives the newest. The header never changes, so a node
 an unsupported version from garbage. This release supports `VERSION_OLDEST` to `VERSION_NEWEST`. A change that the
 previous release would not understand raises the newest and leaves the oldest, until all clusters have had a release
 that supports both. Within a version, packets may grow at the end; unknown trailing fields are ignored.
-
-A *view* is one agreed membership, and a *round* is an attempt to agree on the next. A view's *coordinator* numbers all
-messages, which defines their order. A *run* is the low 63 bits of an engine's 128-bit incarnation; packets use it where
-the whole incarnation would waste space.
 """
 
 from __future__ import annotations
@@ -60,8 +68,8 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     incarnation 128 bit, sequence u48.
     """
 
-    cluster: int
-    source: int
+    cluster: int  # The `cluster_tag` of the cluster's name.
+    source: int  # The sender's node ID.
     link: int  # The link's configured number.
     key_epoch: int
     incarnation: int
@@ -138,8 +146,8 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     flags: int  # The FLAG_* bits, and the method by which the link sends.
     hears: tuple[int, ...]  # The peers that are up on any link.
     hears_here: tuple[int, ...] | None  # The peers that are up on this link; None if the same as `hears`.
-    # The heard peers that have the sender's view, hear the same nodes (counting themselves), and are not returning from
-    # a pause. None means all heard peers.
+    # The heard peers whose state matches the sender's, so that they need no row in `rows`. Such a peer has the sender's
+    # view, hears the same nodes (counting itself), and is not returning from a pause. None means all heard peers.
     matching_peers: tuple[int, ...] | None = msgspec.field(name="alike")
     rows: tuple[RelayedRow, ...]  # The state of the other heard peers.
     # For a few peers in turn: (peer, the last `timestamp_us` heard from it on this link, microseconds since then).
@@ -147,7 +155,8 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     received: int  # The sender has received the messages of `view` up to this number.
     top: int  # From the coordinator: the highest number that it has assigned.
     stable: int  # From the coordinator: the highest number that all members have received.
-    # The counter of the view since which the sender has been together with its current peers (conclusion.py).
+    # The sender's seniority: the counter of the view since which it has been together with its current peers
+    # (core/membership/conclusion.py).
     since: int = 0
     # The `since` of each node in `matching_peers`, minus the sender's. Empty if all equal the sender's.
     matching_since: tuple[int, ...] = msgspec.field(default=(), name="alike_since")
@@ -157,8 +166,8 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     padding: bytes = b""  # Makes some heartbeats as large as the largest packets.
     # The epoch of the agreed settings that the sender uses; 0 from a release that does not report it.
     epoch: int = 0
-    # The silence after which the sender considers a peer lost, as far as its own links go; 0 from a release that does
-    # not report it.
+    # The token timeout that the sender's own links require: the silence after which it considers a peer lost. It is 0
+    # from a release that does not report it.
     token_ms: int = 0
 
     def hears_on_this_link(self, node: int) -> bool:
@@ -192,8 +201,8 @@ class GoodBye(_Packet, frozen=True, array_like=True, gc=False, tag=2):
 
 
 class Propose(_Packet, frozen=True, array_like=True, gc=False, tag=3):
-    """The first half of a view change. A member freezes its view and answers with a `StatePacket`. `members` are (node,
-    run).
+    """The first half of a view change. A member freezes its view (delivers nothing more in it) and answers with a
+    `StatePacket`. `members` are (node, run).
     """
 
     round: ViewKey
@@ -201,11 +210,12 @@ class Propose(_Packet, frozen=True, array_like=True, gc=False, tag=3):
 
 
 class Refuse(_Packet, frozen=True, array_like=True, gc=False, tag=4):
-    """The refusal of a proposal.
+    """The refusal of a proposal, for one of these reasons:
+    - The sender has already answered the proposal of a higher round. `counter` is that round's counter.
+    - The member list names a wrong run, or a node that the sender does not hear.
+    - The sender was paused, and the member list lacks a node that the sender will not abandon after that pause.
 
-    Either its round is lower than one that was already promised, whose counter is `counter`. Or its member list names a
-    wrong run or a node that the sender does not hear, or lacks a node that the sender will not abandon after its own
-    pause (`unheard`).
+    `unheard` names the nodes that caused the refusal.
     """
 
     round: ViewKey
@@ -222,10 +232,11 @@ class StatePacket(_Packet, frozen=True, array_like=True, gc=False, tag=5):
     run: int
     view: ViewKey
     received: int  # It holds or has delivered all blocks up to this number.
-    # The blocks held above the first gap, as (number, sender, sender's run, last submission completed by that block or
-    # 0).
+    # The blocks that it holds above the first missing number. Each is (number, sender, sender's run, the last
+    # submission that this block completes or 0).
     out_of_order_blocks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="beyond")
-    # For each node: (node, run, highest submission ordered up to `received`, view counter of the last change).
+    # How far the submissions of each node have been ordered, as (node, run, highest submission ordered up to
+    # `received`, view counter of the last change).
     submission_marks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="marks")
     manager: int  # The incarnation of the manager that is joined now; 0 for none.
     manager_before: int  # The incarnation of the manager that was a member of the old view.
@@ -247,7 +258,7 @@ class Install(_Packet, frozen=True, array_like=True, gc=False, tag=6):
 
     round: ViewKey
     members: tuple[tuple[int, int, int], ...]  # (node, run, incarnation of its manager or 0)
-    sections: tuple[ViewCut, ...]
+    sections: tuple[ViewCut, ...]  # One entry for each old view that members come from.
     submission_marks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="marks")  # As in `StatePacket`.
     # The protocol version of the view's packets, which is the newest that all members support.
     version: int = 1
@@ -271,10 +282,10 @@ class Block(_Packet, frozen=True, array_like=True, gc=False):
 
 
 KIND_MESSAGES: Final = 0
-KIND_FIRST: Final = 1
+KIND_FIRST: Final = 1  # The first, a middle, and the last fragment of a submission.
 KIND_MIDDLE: Final = 2
 KIND_LAST: Final = 3
-KIND_JOIN: Final = 4
+KIND_JOIN: Final = 4  # The sender's manager joins, or leaves.
 KIND_LEAVE: Final = 5
 
 
@@ -309,7 +320,9 @@ class Ack(_Packet, frozen=True, array_like=True, gc=False, tag=9):
 
 
 class OrderProgress(_Packet, frozen=True, array_like=True, gc=False, tag=10):
-    """The coordinator's report of how far the order has advanced. A member answers with an Ack."""
+    """The coordinator's report of how far the order has advanced. `top` and `stable` are as in `Ordered`. A member
+    answers with an Ack.
+    """
 
     view: ViewKey
     top: int
@@ -332,8 +345,8 @@ class FetchReply(_Packet, frozen=True, array_like=True, gc=False, tag=12):
 
 
 class Challenge(_Packet, frozen=True, array_like=True, gc=False, tag=13):
-    """A challenge, handled below the engine: the peer proves that its incarnation is alive by encrypting this nonce
-    under it.
+    """A challenge, which is handled before packets reach the engine's state machine. The peer proves that its
+    incarnation is alive by returning this nonce, encrypted with that incarnation's key.
     """
 
     nonce: int
@@ -346,7 +359,7 @@ class MtuProbe(Challenge, frozen=True, array_like=True, gc=False, tag=13):
 
 
 class ChallengeAnswer(_Packet, frozen=True, array_like=True, gc=False, tag=14):
-    """The reply to the challenge that carried `nonce`. It is handled below the engine."""
+    """The reply to the challenge that carried `nonce`. It is handled before packets reach the engine's state machine."""
 
     nonce: int
 

@@ -1,8 +1,9 @@
-"""Find problems in the fencing configuration before fencing is needed. Each finding is one message with its remedy.
+"""Find problems in the fencing configuration before fencing is needed. Each finding is one localized message (a
+`Sentence`, which `say` builds from its code) with its remedy.
 
 It reports a node that no device can fence, a level whose device is missing or cannot fence its target, a device for
-nodes that do not exist, and options with invalid values. It does not run agents: their requirements for parameters are
-in their metadata, which the shell's checks read.
+nodes that do not exist, and options with invalid values. It does not run agents. Their requirements for parameters are
+in their metadata, which the `crm` shell checks.
 
 A *way* to fence a node is a set of devices that must all succeed: a fencing level, or a single device.
 """

@@ -65,8 +65,8 @@ _HEURISTICS_PREFIX = "fence_heuristics_"
 def device_limitation(device: Device, cib: Cib, node: str) -> AgentLimitation | None:
     """Return why the device alone does not stop the node, or None if it does.
 
-    A node that reports nothing about its disk guard is assumed to have one, because earlier releases report nothing,
-    and nor does a configuration without a status.
+    A node that reports nothing about its guard (the watchdog script) is assumed to have one. The reason is that nodes
+    of earlier releases never report it, and that a configuration without a status section has no reports at all.
     """
     limitation = agent_limitation(device.agent)
     if (
@@ -80,7 +80,8 @@ def device_limitation(device: Device, cib: Cib, node: str) -> AgentLimitation | 
 def agent_limitation(agent: str) -> AgentLimitation | None:
     """Return why an agent does not stop a node, judged by its name alone, or None if it does."""
     if not agent.startswith("fence_"):
-        return AgentLimitation.NOT_RUN if agent else None  # Virtual devices have no agent.
+        # A device without an agent is a virtual one, which only waits for the node to self-fence.
+        return AgentLimitation.NOT_RUN if agent else None
     return AgentLimitation.ONLY_CHECKS if agent.startswith(_HEURISTICS_PREFIX) else _LIMITATIONS.get(agent)
 
 

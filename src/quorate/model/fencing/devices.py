@@ -78,10 +78,12 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
     banned_nodes: frozenset[str] = msgspec.field(
         default=frozenset(), name="banned"
     )  # The nodes that may not run the device.
-    # For a virtual device (`virtual`): no agent is run, and the fencing succeeds after this time.
+    # Set only for a virtual device, which stands for the target's self-fencing (`core/fencing/watchdog_fencing`): no
+    # agent is run, and the fencing succeeds after this time.
     wait_ms: int = 0
 
     def __post_init__(self) -> None:
+        # `ByNodeName` is a dict that ignores the case of node names.
         msgspec.structs.force_setattr(self, "hosts", ByNodeName(self.hosts))
 
     def host_check(self, capabilities: AgentCapabilities) -> HostCheck:

@@ -37,7 +37,10 @@ class AuthKey(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AuthKeyError(SaidError):
-    """The key file cannot be used. `place` is the file, with the line if there is one. `problem` includes the remedy."""
+    """The key file cannot be used. `place` is the file, with the line if there is one. `problem` includes the remedy.
+
+    Both are `Said`: a localized message, which `say` builds from its code, or plain text.
+    """
 
     def __init__(self, place: Said, problem: Said) -> None:
         super().__init__(say("flaws.at", place=place, problem=problem) if place else problem)

@@ -97,6 +97,7 @@ def parse(data: bytes, source: str) -> DetectorFile:
 
 
 def _validate(file: DetectorFile) -> Iterator[toml_file.Finding]:
+    # Each finding is (key path, problem, remedy). `say` builds a localized message from its code.
     if not 1 <= len(file.nodes) <= NODES_MAX:
         yield ("nodes",), say("detector.many-nodes", count=len(file.nodes)), say("detector.list-nodes", most=NODES_MAX)
     if len(file.addresses) > ADDRESSES_MAX:

@@ -68,7 +68,7 @@ class ParseProblem(msgspec.Struct, frozen=True, kw_only=True):
 
     file: str = ""  # "" for the text that was passed without a name.
     line: int  # 0 if the problem concerns the whole file.
-    what: Sentence
+    what: Sentence  # The problem, as a localized message (which `say` builds from its code).
 
 
 class KeepalivedConf(msgspec.Struct, frozen=True, kw_only=True):

@@ -4,8 +4,8 @@ Comment lines begin with "#". There is one line for each key, and at most two:
 
     remote NAME EPOCH BASE64 CHECK
 
-EPOCH is that of the cluster's key. Neither the cluster's key nor another remote node's can be recovered from this one.
-Messages never show a key.
+EPOCH is the generation number of the cluster's key, and CHECK is a checksum of the line. Neither the cluster's key nor
+another remote node's can be recovered from this one. Messages never show a key.
 """
 
 from __future__ import annotations

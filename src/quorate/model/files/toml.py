@@ -1,8 +1,11 @@
 """Read TOML files in three steps: bytes to text, text to plain values, and those to a typed value.
 
-Every error has its line, its key and a remedy. `read` takes a msgspec Struct as the schema, and a function `validate`
-for the conditions between fields. That function yields (path, problem, remedy) for each error, with a path such as
-("nodes", 0, "address"). quorate.toml uses a table of keys instead of a Struct (`model/settings/parser.py`).
+Every error (a `Mistake`) has its line, its key and a remedy. `read` takes a msgspec Struct as the schema, and a
+function `validate` for the conditions between fields. That function yields (path, problem, remedy) for each error, with
+a path such as ("nodes", 0, "address"). quorate.toml uses a table of keys instead of a Struct
+(`model/settings/parser.py`).
+
+Problems and remedies are `Said`: a localized message, which `say` builds from its code, or plain text.
 """
 
 from __future__ import annotations

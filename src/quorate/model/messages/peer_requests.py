@@ -1,9 +1,12 @@
 """The messages of the peer RPC service, through which a program asks other nodes to do something.
 
-The requests handle secrets, collect the files of a report, and check whether new settings suit a node. On the local
-socket (root only), a program sends a `PeerRequest` to its own node's service and gets `PeerAnswers`. Between the nodes,
-`Ask`, `AnswerPiece` and `Offer` are sent as messages of the group `quorate.courier` ("courier" is the service's name in
-group and socket names) on the cluster's own channel.
+The requests (`Work`) handle secrets, collect the files of a report, and check whether new settings suit a node. On the
+local socket (root only), a program sends a `PeerRequest` to its own node's service and gets `PeerAnswers`. Between the
+nodes, `Ask`, `AnswerPiece` and `Offer` are sent on the cluster's own channel, as messages of the group
+`quorate.courier`. "Courier" is the service's name in group and socket names.
+
+`Agreed` holds the settings that all nodes share. `Said` is a localized message (a `Sentence`, which `say` builds from
+its code) or plain text.
 """
 
 from __future__ import annotations
@@ -29,6 +32,7 @@ PIECE_BYTES: Final = 48 * 1024  # The size of one piece of an answer, which is o
 ANSWER_BYTES_MAX: Final = 16 * 1024 * 1024  # Per node.
 FRAME_BYTES_MAX: Final = 64 * ANSWER_BYTES_MAX
 SOCKET_NAME: Final = "courier.sock"
+# The problems that are reported for a node that is offline, and for one that left before it answered.
 NOT_UP: Final = say("errands.not-up")
 WENT_AWAY: Final = say("errands.went-away")
 
@@ -68,7 +72,7 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A problem that `quorate check` finds on a machine."""
 
     code: str = "machine"  # The problem's code in `quorate doctor`.
-    place: Said
+    place: Said  # Where the problem is.
     text: str = ""  # The whole problem in English, which is what nodes of earlier releases send and read.
     fatal: bool  # The node cannot run.
     lines: tuple[str, ...] = ()  # The commands to run, or the lines to write.
@@ -118,7 +122,9 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
     action_stats: dict[str, ActionStats] = msgspec.field(default={}, name="took")  # How long its agents have taken.
     is_virtual: bool = False
     watchdog_identity: str = ""  # As its driver reports it.
-    renewal_gap_ms: int = 0  # The longest time without a watchdog renewal, as in its `StatusReply`.
+    # The longest time for which no majority confirmed this node while it ran services (a "renewal" of its promise to
+    # self-fence), as in its `StatusReply`.
+    renewal_gap_ms: int = 0
 
 
 class Fit(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):
@@ -132,12 +138,13 @@ class Fitness(msgspec.Struct, frozen=True, kw_only=True):
 
     objections: tuple[str, ...] = ()  # The reasons why the change would cut this node off from the cluster.
     warnings: tuple[str, ...] = ()
-    # The problem of each arbiter (external tie-breaker) that the node could not use. It is also in `warnings`, for
-    # nodes of earlier releases.
+    # The problem of each arbiter (external tie-breaker) that the node could not use. Each problem is also in
+    # `warnings`, for nodes of earlier releases.
     arbiters: Mapping[str, str] = {}
     keys: tuple[str, ...] = ()  # The fingerprints of the cluster keys that it has.
     file: Agreed | None = None  # The settings in its quorate.toml; None if that file is unusable.
-    is_behind: bool = False  # That file was not edited, and is about to be rewritten.
+    # That file differs only because it is out of date: it was not edited, and is about to be rewritten.
+    is_behind: bool = False
     wall_ms: int = 0  # Its clock at the end of the check.
     took_ms: int = 0  # How long the check took.
 
@@ -149,16 +156,18 @@ class Follow(msgspec.Struct, frozen=True, kw_only=True, tag="follow"):
 
 
 class SeeOut(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
-    """Drain and stop this node, and remove it from the settings.
+    """Drain and stop the node `node`, and remove it from the settings.
 
-    The answer is the reason why that is not possible, or "" when it is done. That last answer does not arrive, because
-    the node that asks is the one being stopped.
+    The answer is the reason why that is not possible, or "" when it is done. The answer "" never arrives, because the
+    node that sent the request is the one that has been stopped.
     """
 
     node: str
     force: bool = False
 
 
+# Three of these are defined elsewhere. `TakeFork` fetches a saved configuration that has diverged from the cluster's,
+# `CouldStart` asks whether a node could start resources, and `KeepDrills` stores the results of planned failover tests.
 Work = Union[
     KeepSecrets, ReadSecret, AllSecrets, Collect, Examine, Fit, Follow, SeeOut, TakeFork, CouldStart, KeepDrills
 ]

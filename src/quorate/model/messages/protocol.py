@@ -2,12 +2,21 @@
 
 A frame is a 4-byte big-endian length, followed by one msgpack value. A connection carries any number of requests, and
 each reply has its request's `serial`. The server checks the peer's credentials (SO_PEERCRED), and admits root and
-members of the group haclient. The tool server runs as root, and passes the real user in `user`. Exit codes are
-Pacemaker's (`model.reports`).
+members of the group haclient. The tool server, which runs commands on behalf of users, runs as root and passes the real
+user in `user`. Exit codes are Pacemaker's (`model.reports`).
 
-An *arbiter* is an external tie-breaker, a *view* is one agreed membership, and a node's *promise* is its commitment to
-self-fence within a given time. Fields named `said` hold the localized form (a code with fields) of the English text
-beside them, if it has one.
+Terms:
+- engine: the membership and messaging layer.
+- view: one agreed membership.
+- arbiter: an external tie-breaker, whose grant lets one partition continue.
+- promise: a node's commitment to self-fence within a given time after its last *renewal*, which is a confirmation of
+  the node by a majority.
+- takeover: the failover of a lost node's services.
+- fork: a saved configuration that has diverged from the cluster's.
+- key epoch: the generation number of the cluster's key.
+
+Fields named `said` hold the localized form (a `Sentence`: a code with fields) of the English text beside them, if it
+has one.
 """
 
 from __future__ import annotations
@@ -282,7 +291,8 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True, tag="reply"):
     serial: int
     rc: int = 0  # A Pacemaker exit code.
     message: str = ""  # One sentence for the user if `rc` is not 0.
-    # As the request describes. For CibQuery it is the XML (bytes), and for CibChange {"version": [a, e, n]}.
+    # Each request says what this holds. For CibQuery it is the XML (bytes), and for CibChange {"version": [admin_epoch,
+    # epoch, num_updates]}.
     data: Any = None
     said: Sentence | None = None  # `message` as a localized message.
 
@@ -311,8 +321,8 @@ class FenceRecord(msgspec.Struct, frozen=True, kw_only=True):
     executor: str
     device: str
     state: str  # "pending", "success" or "failed".
-    reason: str
-    cause: str
+    reason: str  # Why the action failed.
+    cause: str  # Why the node was to be fenced.
     began_at: int
     ended_at: int
     boot_id: str = ""  # The target's boot ID in the request.
@@ -344,12 +354,14 @@ class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     in_view: bool  # The node is up.
     manager: bool  # Its manager is a member.
-    synced: bool
+    synced: bool  # It has the replicated state of the current view.
     boot_id: str
     feature_set: str
     votes: int
-    presence: str = ""  # The name of a `core.quorum.conditions.Presence` in lower case, according to the log.
-    lost_at: int = 0  # The wall-clock second at which this node lost it; 0 if it is not lost.
+    # Its status according to the replicated log: the name of a `core.quorum.conditions.Presence` in lower case.
+    presence: str = ""
+    # The wall-clock second at which the replying node lost contact with it; 0 if it is not lost.
+    lost_at: int = 0
     supports_remotes: bool = msgspec.field(default=True, name="knows_remotes")  # Its release supports remote nodes.
     # Its release recognizes an engine or manager being replaced by `quorate reload`.
     supports_handovers: bool = msgspec.field(default=False, name="knows_handovers")
@@ -363,7 +375,8 @@ class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     kind: str
     granted: bool  # Its grant or consent currently counts for this partition.
-    # Its last answer to this node (`model.arbiters.Verdict`); "" if it was not asked, or only postpones.
+    # Its last answer to this node (`model.arbiters.Verdict`). It is "" if the arbiter was not asked, or is of a kind
+    # that only delays a failover.
     last: str = ""
     detail: str = ""
     said: Sentence | None = None  # `detail` as a localized message.
@@ -438,10 +451,11 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     quorate: bool = False
     votes: int = 0
     expected_votes: int = 0
-    # The partition's permissions, out of "keep", "fence", "write" and "take-over".
+    # What the partition may do: "keep" (keep services running), "fence", "write" (change the configuration) and
+    # "take-over" (start services).
     rights: tuple[str, ...] = ()
     view: tuple[int, int, int] = (0, 0, 0)
-    epoch: int = 0
+    epoch: int = 0  # The epoch of the replicated log, which is like a Raft term.
     nodes: tuple[NodeInfo, ...] = ()
     links: tuple[LinkState, ...] = ()
     fences: tuple[FenceRecord, ...] = ()
@@ -469,10 +483,12 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     updates: Updates | None = None  # None if this user may not see it, or from a release without updates.
     # A node may act on `updates`, because they are committed and all members know them.
     is_update_committed: bool = msgspec.field(default=False, name="update_stands")
-    # What the nodes that are or may be up have won in the store of a two-node cluster.
+    # For each node that is or may be up, the leader keys that its programs hold in the key-value store of a two-node
+    # cluster.
     won: tuple[tuple[str, WonKeysReport], ...] = ()
     promises: tuple[NodePromise, ...] = ()  # Empty in a cluster without a watchdog or an arbiter.
-    # The longest time without a renewal while this node was serving, since the process that feeds its watchdog started.
+    # The longest time without a renewal while this node was running services, since the process that feeds its watchdog
+    # started.
     renewal_gap_ms: int = 0
 
 

@@ -1,9 +1,9 @@
-"""The messages between a remote node and the manager (quorate's main daemon) of the cluster node that serves its
-connection, its *host* (docs/decisions/0190).
+"""The messages between a remote node and its *host* (docs/decisions/0190). The host is the cluster node that serves the
+remote node's connection, and its manager (quorate's main daemon) is the other end.
 
 The remote node sends the first message (`RemoteHello`). The manager begins the session (`Begin`), and the remote node
-accepts it (`Ready`) or refuses (`CallerRefused`). After that, entries of the replicated log go to the remote node, and
-results come back, as do the requests of commands that are run there.
+accepts it (`Ready`) or refuses (`CallerRefused`). After that, entries of the cluster's replicated log go to the remote
+node. It sends back the results, and the requests of commands that are run there.
 """
 
 from __future__ import annotations
@@ -53,7 +53,9 @@ class Begin(msgspec.Struct, frozen=True, kw_only=True, tag="begin"):
 
     version: int
     host: str  # The name of the cluster node.
-    token: int  # The epoch of its log. A session with an older one is refused.
+    # A fencing token: the epoch of the host's replicated log, which is like a Raft term. A session with an older token
+    # is refused.
+    token: int
     start_kind: SessionStart = msgspec.field(name="how")
 
 
@@ -70,8 +72,8 @@ class CallerRefused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
 
 
 class Allowed(msgspec.Struct, frozen=True, kw_only=True, tag="allowed"):
-    """The host's current permissions, which are checked at the moment when an action begins. `token` is the current
-    one, as in `Begin`.
+    """The host's current permissions, which the remote node checks at the moment when an action begins. `token` is the
+    host's current fencing token, as in `Begin`.
     """
 
     token: int

@@ -1,5 +1,5 @@
-"""Requests about the settings that all nodes share (`model/settings/agreed`). They are part of
-`model/messages/protocol`.
+"""Requests about the settings that all nodes share (the "agreed" settings, `model/settings/agreed`). They are part of
+`model/messages/protocol`. The `epoch` of the settings is their version number.
 
 To change a setting, take `SettingsReply.agreed`, replace the values, leave its `epoch` unchanged, and send it as
 `next`:
@@ -31,8 +31,8 @@ class SettingsChange(RequestFields, frozen=True, kw_only=True, tag="settings-cha
     request: str  # An ID chosen by the client. Repeating the request with it does not repeat the change.
     # Its `epoch` is that of the settings that it was based on. The request is refused if others have been agreed since.
     next: Agreed
-    # Also accept a change that loses quorum at once, if that is safe. A change that could lead to two owners is still
-    # refused.
+    # Also accept a change that loses quorum at once, if that is safe. A change that could let two partitions run the
+    # same services is still refused.
     force: bool = False
     # The node whose machine is to be replaced by another with the same name. `next` may then equal the current
     # settings.
@@ -45,9 +45,10 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     is_member: bool = msgspec.field(
         name="is_here"
-    )  # Its manager is a member. Otherwise nothing more is known about it.
+        # Its manager (quorate's main daemon) has joined the cluster. Otherwise nothing more is known about the node.
+    )
     epoch: int = 0  # The epoch of the settings that it uses.
-    # The settings in its quorate.toml, if they differ (`model.agreed.differences` lists how).
+    # The settings in its quorate.toml, if they differ (`model.settings.agreed.differences` lists how).
     file: Agreed | None = None
 
 
@@ -58,8 +59,8 @@ class SettingsReply(msgspec.Struct, frozen=True, kw_only=True, tag="settings-rep
     rc: int = 0  # If it is not 0, nothing was changed.
     message: str = ""  # One sentence with the reason and the remedy.
     # None if the nodes have not agreed yet, because some run earlier releases or their files differ; each then uses its
-    # own file. After a change it holds the new settings with their epoch, and includes `former` while an earlier change
-    # is unfinished.
+    # own file. After a change it holds the new settings with their epoch. While an earlier change is unfinished, their
+    # field `former` holds the previous settings.
     agreed: Agreed | None = None
     nodes: tuple[NodeSettings, ...] = ()
     said: Sentence | None = None  # `message` as a localized message, if it has one.

@@ -18,9 +18,9 @@ from . import RequestFields
 class UpdateChange(RequestFields, frozen=True, kw_only=True, tag="update-change"):
     """A request to plan, begin, resume or abandon a rolling update.
 
-    With `plan`, the nodes in `turns` find out what they would install. With `begin`, the plan is executed, in the order
-    of `turns` and with their trials. A reply with rc 103 means that the run has just changed, and the request may be
-    repeated.
+    With `plan`, the nodes in `turns` find out what they would install. With `begin`, the plan is executed in the order
+    of `turns`, and the services in each turn's `trials` are tried on that node first. A reply with rc 103 means that
+    the run has just changed, and the request may be repeated.
     """
 
     request: str

@@ -1,9 +1,12 @@
 """The authentication requests of the web console and of `quorate console open`, which the peer RPC service answers.
 
 The console cannot authenticate anyone itself. It forwards the credential that a browser or program has sent, called the
-`proof`: either `session` and its cookie, or `token` and the token. A request to the manager is sent with that
-credential as a `For`. Without one, the console acts on its own behalf, and may do only what
-`peer_requests/visitors/console_socket` lists.
+`proof`: either the word `session` and a cookie, or the word `token` and a token. A request to the manager (quorate's
+main daemon) is wrapped in a `For`, together with that credential. Without a credential, the console acts on its own
+behalf, and may do only what `peer_requests/visitors/console_socket` lists.
+
+There are two kinds of links. A login link has a single-use `code`. The link in an alert lets the person on duty see
+that alert's incident.
 
 Frames and replies are as in `model/messages/protocol`. Each request below says what `Reply.data` holds.
 """
@@ -47,7 +50,8 @@ class Enter(msgspec.Struct, frozen=True, kw_only=True, tag="enter"):
 
 
 class OnDuty(msgspec.Struct, frozen=True, kw_only=True, tag="on-duty"):
-    """Check whether this link belongs to an alert. The data is a `model/state/console.Duty`.
+    """Check whether this is the link of an alert. The data is a `model/state/console.Duty`, which says what the alert
+    was about.
 
     If `incident` names the alert's incident, a session is opened, and the data is a `NewSession`.
     """
@@ -68,7 +72,7 @@ class Guest(msgspec.Struct, frozen=True, kw_only=True, tag="guest"):
     proofs: tuple[str, ...] = ()
     code: str = ""
     link: str = ""
-    mark: str = ""
+    mark: str = ""  # A short signature of `link`.
 
 
 class Leave(msgspec.Struct, frozen=True, kw_only=True, tag="leave"):
@@ -94,8 +98,9 @@ class AuthenticatedUser(msgspec.Struct, frozen=True, kw_only=True):
 
     user: str
     groups: tuple[str, ...] = ()
-    scope: Scope = "read"
-    # If set, the only incident that this principal may see; the principal is then not a user.
+    scope: Scope = "read"  # "read", "operate" or "configure".
+    # Set for a session that was opened with the link of an alert: the only incident that it may see. Such a session
+    # does not belong to a user.
     incident: str = ""
     client: str = ""  # The key under which its requests are rate-limited.
     is_restricted: bool = False  # ACLs limit what the user may do.

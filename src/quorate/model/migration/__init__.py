@@ -15,7 +15,8 @@ from quorate.model.words import SaidError, in_words
 class Difference(msgspec.Struct, frozen=True, kw_only=True):
     """Something that behaves differently in quorate than under Corosync and Pacemaker."""
 
-    place: Said  # The setting or resource that is affected.
+    # The setting or resource that is affected. `Said` is a localized message (from `say`) or plain text.
+    place: Said
     consequence: Said = msgspec.field(name="what")  # The consequence, and the remedy if there is one.
 
     def __str__(self) -> str:

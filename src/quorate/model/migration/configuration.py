@@ -1,10 +1,13 @@
 """Build the first CIB of a cluster that is migrated from Pacemaker: its configuration in maintenance mode, and what
 runs on each node.
 
-Each node counts as one that left with services running (docs/decisions/0260), until its new cluster software has
-started. The services are then found where they run, and none is started elsewhere meanwhile. A node that has not
-switched its software yet cannot be reached by quorate, and must not be fenced for that. So startup fencing is paused
-together with resource management (`PAUSE_OPTIONS`).
+Until its new cluster software has started, each node counts as one that left with services running
+(docs/decisions/0260). The services are then found where they run, and none is started elsewhere meanwhile. A node that
+has not switched its software yet cannot be reached by quorate, and must not be fenced for that. So startup fencing is
+paused together with resource management (`PAUSE_OPTIONS`).
+
+This module also reports what behaves differently in quorate. Each `Difference` has a localized message, which `say`
+builds from its code.
 """
 
 from __future__ import annotations
@@ -79,9 +82,9 @@ def _set_options(cib: Cib, values: dict[str, str]) -> None:
 
 
 def _drop_automatic_failover_time(cib: Cib) -> None:
-    """Remove an automatic failover time, to keep the time that a clean stop needs.
+    """Remove quorate's option `failover-time=auto`, so that the default applies: a node gets the time for a clean stop.
 
-    The configuration may have begun in a quorate cluster, but Pacemaker has ignored the option.
+    The option may be there because the configuration began in a quorate cluster. Pacemaker has ignored it.
     """
     for property_set in cib.configuration.iterfind("crm_config/cluster_property_set"):
         for pair in property_set.findall(f"nvpair[@name='{FAILOVER_TIME}'][@value='{AUTO}']"):
@@ -119,6 +122,7 @@ def _convert_status(cib: Cib, members: Sequence[Member]) -> None:
             child.remove(part)
         for lrm in child:
             lrm.set("id", str(member.id))
+        # `HOLDING_ATTRIBUTE` marks a node that has left the cluster with services running.
         for name, value in (*_OFFLINE_STATE, ("id", str(member.id)), (HOLDING_ATTRIBUTE, UNKNOWN_BOOT)):
             child.set(name, value)
 

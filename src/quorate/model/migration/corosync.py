@@ -1,8 +1,9 @@
 """Convert a corosync.conf into a quorate.toml, and report the differences.
 
-This module converts the links, the timeouts and the quorum options, and suggests a replacement for a quorum device.
-`members` determines the nodes. A setting without a counterpart is reported by its key, except for the tuning of
-Corosync's own protocol, its logging and its cipher.
+This module converts the links, the timeouts and the quorum options, and suggests a replacement for a quorum device. The
+module `members` determines the nodes. A setting without a counterpart is reported by its key, except for the tuning of
+Corosync's own protocol, its logging and its cipher. Each `Difference` has a localized message, which `say` builds from
+its code.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from .members import KnownMembers, Member, members_of
 
 TOKEN_MS_DEFAULT, TOKEN_MS_MIN, TOKEN_MS_MAX = 1000, 200, 30_000
 PORT_DEFAULT = 5405
-_COEFFICIENT_DEFAULT = 650
+_COEFFICIENT_DEFAULT = 650  # Corosync's default for `token_coefficient`, in ms.
 _INVALID_NAME_CHARACTERS = lazy_pattern(r"[^A-Za-z0-9_.-]+")
 _QUORUM_DEVICE_TEMPLATE = """
 # In place of Corosync's quorum device: a lock service on the same machine ({host}), see docs/lock-service.md.{more}
@@ -63,8 +64,8 @@ def convert(
 ) -> ImportedSettings:
     """Convert a corosync.conf into a quorate.toml. Raises MigrationError.
 
-    `node` is the node that the file is for. `cluster` is the name to use if corosync.conf has none. `extra_keys` are
-    further keys for the top of the file.
+    `root` is the parsed corosync.conf. `node` is the node that the file is for, and `target` is the file's name.
+    `cluster` is the name to use if corosync.conf has none. `extra_keys` are further keys for the top of the file.
     """
     members, differences = members_of(root, known_members)
     names = [member.name for member in members]
@@ -156,7 +157,8 @@ def _token_ms(root: Section, node_count: int, source: str, differences: list[Dif
 def _convert_quorum(root: Section, members: Sequence[Member]) -> _QuorumConversion:
     """Convert the quorum options as votequorum interprets them.
 
-    Of two options that exclude each other, it drops one or does not start (exec/votequorum.c, votequorum_readconfig).
+    If two options exclude each other, votequorum drops one or does not start (exec/votequorum.c,
+    votequorum_readconfig).
     """
     section, result, node_count = root.merged_section("quorum"), _QuorumConversion(), len(members)
 

@@ -1,7 +1,8 @@
 """Looks up options by name, converts single name-value pairs to typed values, and validates the options in a
 configuration.
 
-Problems are returned as diagnostics or as localized messages (`Sentence`, `Said`).
+Problems are returned as diagnostics or as localized messages. `say` builds such a message (a `Sentence`) from its code,
+and `Said` is such a message or plain text.
 """
 
 from __future__ import annotations
@@ -84,7 +85,7 @@ def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -
                 what=say("values.without-effect", name=name, answer=explanation),
                 place=place,
                 severity=Severity.WARNING,
-                exit_code=78,
+                exit_code=78,  # EX_CONFIG, here and below
             )
         close_matches = difflib.get_close_matches(name, CLUSTER_BY_NAME, n=1, cutoff=0.75)
         message = (

@@ -19,7 +19,9 @@ OptionValue = bool | int | str | None
 
 
 class OptionError(SaidError):
-    """The text is not a valid value for the option."""
+    """The text is not a valid value for the option. The error has a localized message, which `say` builds from its
+    code.
+    """
 
 
 class ValueKind(enum.Enum):

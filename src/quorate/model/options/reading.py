@@ -63,11 +63,12 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
     node_action_limit: int
     transition_delay_ms: int
     stonith_enabled: bool
+    # "refused" if resources that must not run twice may not start without protection against split brain
     two_nodes_without_defence: str | None
     stonith_action: str
     stonith_timeout_ms: int
     stonith_watchdog_timeout_ms: int
-    # The default is needed to replay recordings from releases without this option.
+    # The default is needed to replay the recorded inputs of a node whose release did not have this option.
     failover_time_ms: int | str = "clean-stop"
     concurrent_fencing: bool
     startup_fencing: bool

@@ -31,7 +31,10 @@ CharSteps = tuple[CharStep, ...]
 
 
 class _StateSet:
-    """A DFA state: the NFA states reached after some characters, and the kind of the last character (`previous_kind`)."""
+    """A DFA state: the NFA states reached after some characters, and the kind of the last character (`previous_kind`).
+
+    Anchors depend on that kind. It is WORD, OTHER, or EDGE at the beginning or end of the name.
+    """
 
     __slots__ = ("previous_kind", "next", "closures", "states")
 
@@ -153,8 +156,9 @@ def compile_pattern(text: str, *, any_case: bool = False, at_start: bool = False
 
 
 # Extracting groups, which is needed only if a rule uses %1 to %9. The paths through the NFA are followed in parallel,
-# one per state. Where two paths meet, the better one is kept: the earlier start wins, then the longer parts from left
-# to right, then the alternative that comes first in the pattern. The overall result is the leftmost longest match.
+# one per state. A "part" is one of the consecutive subexpressions of a sequence, and a path's "marks" are the positions
+# that it has recorded. Where two paths meet, the better one is kept: the earlier start wins, then the longer parts from
+# left to right, then the alternative that comes first in the pattern. The overall result is the leftmost longest match.
 # Source: POSIX.1-2017, Base Definitions, 9.1. A repeated group captures its last iteration.
 
 Spans = tuple[tuple[int, int], ...]

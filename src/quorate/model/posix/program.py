@@ -1,7 +1,9 @@
-"""Compiles the syntax tree of a pattern to a nondeterministic automaton (NFA), which is a list of numbered states.
+"""Compiles the syntax tree of a pattern to a nondeterministic automaton (NFA), which is a list of numbered states. The
+text that a pattern is matched against is called the name.
 
-Some states record the boundaries of groups. Others record where each part of a sequence ends, because POSIX requires
-the parts to be as long as possible from left to right, and that determines what the groups capture.
+Some states record the boundaries of groups. Others record where each part of a sequence ends; a part is one of its
+consecutive subexpressions. POSIX requires the parts to be as long as possible from left to right, and that determines
+what the groups capture.
 
 Bounds: there are at most STATES_MAX states, so no character of a name costs more steps than that. At most PARTS_MAX
 part ends and GROUPS_MAX groups are recorded. Beyond those, the first path that matches is used.

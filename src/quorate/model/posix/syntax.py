@@ -19,7 +19,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import SaidError
 
 DEPTH_MAX = 50  # nested parentheses, or stacked repetition operators
-COUNT_DIGITS_MAX = 5
+COUNT_DIGITS_MAX = 5  # the most digits in each bound of `{m,n}`
 # The maximum length of a pattern, because parsing blocks the manager (quorate's main daemon).
 CHARACTERS_MAX = 32_768
 _LAST_CHAR = "\U0010ffff"
@@ -44,7 +44,9 @@ _WORD: Ranges = (("0", "9"), ("A", "Z"), ("_", "_"), ("a", "z"))
 
 
 class PatternError(SaidError):
-    """The text is not a valid pattern. The message gives the position of the error."""
+    """The text is not a valid pattern. The message gives the position of the error. (A `SaidError` is a ValueError that
+    carries a localized message.)
+    """
 
 
 class Chars(msgspec.Struct, frozen=True):
@@ -122,7 +124,7 @@ class Parser:
         self._text = text
         self._position = 0
         self._depth = 0
-        self.groups = 0
+        self.groups = 0  # the number of capturing groups parsed so far
 
     def parse(self) -> Node:
         if len(self._text) > CHARACTERS_MAX:

@@ -63,7 +63,7 @@ class Settings(SharedSettings, frozen=True):
     cluster: str
     node: str
     key_file: str
-    engine: str
+    engine: str  # the membership layer: quorate's embedded one, or Corosync
     token_ms: int
     state_dir: str
     run_dir: str
@@ -74,6 +74,7 @@ class Settings(SharedSettings, frozen=True):
     quorum: Quorum
     nodes: tuple[ConfiguredNode, ...]
     links: tuple[Link, ...]
+    # third parties, such as a quorum device, that help to decide which partition may continue
     arbiters: tuple[Arbiter, ...] = ()
     watchdog: WatchdogSettings = msgspec.field(default_factory=WatchdogSettings)
     alerts: AlertsTable = msgspec.field(default_factory=AlertsTable)
@@ -81,7 +82,7 @@ class Settings(SharedSettings, frozen=True):
     store: StoreTable = msgspec.field(default_factory=StoreTable)
     # the findings of `quorate doctor` that the operator has accepted, with the reasons
     accepted: Mapping[str, str] = msgspec.field(default_factory=dict)
-    source: str = ""
+    source: str = ""  # the name of the file, for messages
 
     @staticmethod
     def parse(text: str, source: str) -> Settings:

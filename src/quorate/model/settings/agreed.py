@@ -45,9 +45,10 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
     cluster: str
     nodes: tuple[ConfiguredNode, ...]  # sorted by id
     links: tuple[Link, ...]
-    engine: str
+    engine: str  # the membership layer: quorate's embedded one, or Corosync
     token_ms: int
     quorum: Quorum
+    # third parties, such as a quorum device, that help to decide which partition may continue
     arbiters: tuple[Arbiter, ...] = ()
     watchdog_ms: int = 0  # 0: the nodes have no watchdog
     epoch: int = 0  # increases with each change; 0: read from a file and never agreed

@@ -1,7 +1,8 @@
 """Parses and validates `[[arbiters]]` in quorate.toml, and the keys of [quorum] that may conflict with arbiters.
 
 An arbiter is a third party, such as a quorum device or a shared disk, that helps to decide which partition may
-continue.
+continue. Its `Nature` says how it helps: it has votes (VOTE), it may object to a partition, or it only delays the
+actions against a lost node (POSTPONE).
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ class ArbiterRules(ABC):
     declared first.
     """
 
-    invalid_paths: set[Path]  # the paths of the keys for which an error was reported
+    # The keys for which an error was reported. A `Path` is the location of a key in the TOML document, not a file name.
+    invalid_paths: set[Path]
 
     @abstractmethod
     def _add_error(self, path: Path, problem: Said, remedy: Said) -> None: ...
@@ -105,6 +107,7 @@ class ArbiterRules(ABC):
         return any(invalid_path[: len(path)] == path for invalid_path in self.invalid_paths)
 
     def _check_arbiters(self, arbiters: list[Arbiter], node_votes: int) -> None:
+        """Report an error if the arbiters together have at least as many votes as the nodes."""
         total = sum(arbiter.weight for arbiter in arbiters)
         if total and node_votes and total >= node_votes:
             self._add_error(

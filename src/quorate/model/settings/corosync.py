@@ -32,10 +32,11 @@ KEY_FILE_DEFAULT = "/etc/corosync/authkey"
 KEY_BYTES = 256
 _KEY_BYTES_MIN, _KEY_BYTES_MAX = 128, 4096
 LINKS_MAX = 8  # the limit of knet
+# Corosync's defaults for `token` and `token_coefficient`, in milliseconds
 _TOKEN_DEFAULT, _COEFFICIENT_DEFAULT = 3000, 650
 PORT_DEFAULT = 5405
 _SLOW_FACTOR = 3  # timeouts above this multiple of token_ms get a warning
-TIMES_COMMENT = "# Together token_ms"
+TIMES_COMMENT = "# Together token_ms"  # the start of the comment that quorate writes above the timeouts
 LINK_MODE = "link_mode: active"  # send each message over all links
 _RETRANSMITS_DEFAULT = 4  # before a token counts as lost
 _RETRANSMIT_MS_MIN = 30  # Corosync rejects a file with a lower value
@@ -196,7 +197,7 @@ def _has_generated_pings(interface: Mapping[str, str]) -> bool:
 def format_interface_lines(
     number: int, link: UdpLink, token_ms: int, existing_values: Mapping[str, str], is_only_link: bool
 ) -> list[str]:
-    """Return the lines of a link's `interface_values` section.
+    """Return the lines of a link's `interface` section.
 
     `existing_values` has the values that the file already has for the link. A user's ping settings are kept if they are
     adequate.
@@ -240,8 +241,9 @@ def format_nodelist_lines(settings: Settings, links: Mapping[int, UdpLink]) -> l
 def needs_two_node(settings: Settings, root: Section | None = None) -> bool:
     """Return whether votequorum must let each of two nodes continue alone.
 
-    Votequorum knows nothing of quorate's arbiters or tie breaker, and if it denies quorum, that overrides the quorum
-    they give. `core/quorum/rights` decides which node may continue.
+    Votequorum knows nothing of quorate's tie breaker or its arbiters (third parties that have votes). If votequorum
+    denies quorum, that overrides the quorum which they give. So it is told to allow either node, and
+    `core/quorum/rights` decides which one may continue.
 
     `root` is the existing file, if there is one. Corosync rejects `two_node` together with a quorum device, which has a
     vote.
@@ -415,7 +417,7 @@ def has_outdated_pings(root: Section, links: Collection[int]) -> bool:
 
 
 def interface_values(root: Section, number: int) -> dict[str, str]:
-    """Return the values in the `interface_values` section of a link."""
+    """Return the values in the `interface` section of a link."""
     sections = root.merged_section("totem").subsections("interface")
     return next((section.values for section in sections if section.values.get("linknumber", "0") == str(number)), {})
 

@@ -17,7 +17,7 @@ from . import Link, SerialLink
 from .agreed import Agreed
 from .options import SETTABLE_KEY_NAMES
 
-_LEASE_KINDS = frozenset({"lock", "witness"})
+_LEASE_KINDS = frozenset({"lock", "witness"})  # the kinds of arbiter that grant their votes as a lease
 
 
 class VoteCounts(msgspec.Struct, frozen=True, kw_only=True):

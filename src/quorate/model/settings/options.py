@@ -54,7 +54,7 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     shared: bool = False  # a top-level key that is the same on all nodes
     minimum: int | None = None
     maximum: int | None = None
-    values: tuple[Any, ...] = ()
+    values: tuple[Any, ...] = ()  # if not empty, only these values are allowed
     default_text: str = ""  # describes a default that depends on other values
 
 

@@ -1,6 +1,9 @@
 """Parses and validates quorate.toml. All errors are found in one pass, and each gives its line, its key and a remedy.
 
 The entry point is `Settings.parse`. After an error, parsing continues with a placeholder value.
+
+A `Path` is the location of a key in the TOML document, such as ("nodes", 0, "id"). A `Mistake` is one error. `say`
+creates a localized message from a code in `model/words/english/mistakes.py`, and prints nothing.
 """
 
 from __future__ import annotations

@@ -107,10 +107,11 @@ class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
     timeout_ms: int = 15_000
 
 
-# [alerts] sets the user that alert agents run as, and where answers to alerts are received. Alerts and their recipients
-# are in the CIB. This table has only what a user who can write the CIB must not control. [console] sets where this node
-# serves the web console and its API. Both tables may differ between nodes. [store] names the two nodes that hold the
-# cluster's small key-value store, and where etcd clients reach it (docs/store.md).
+# [alerts] sets the user that alert agents run as, and the address at which this node receives people's answers to
+# alerts. Alerts and their recipients are in the CIB. This table has only the settings that a user who can write the CIB
+# must not control. [console] sets where this node serves the web console and its API. Both tables may differ between
+# nodes. [store] names the two nodes that hold the cluster's small key-value store, and where etcd clients reach it
+# (docs/store.md).
 
 
 AddError = Callable[[tuple[str | int, ...], Said, Said], None]  # reports an error: key path, problem, remedy

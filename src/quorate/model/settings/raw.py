@@ -85,8 +85,8 @@ def validate_raw(agreed: Agreed, raw: Raw) -> Agreed:
 
 
 def _with_change_state(agreed: Agreed, settings: Settings) -> Agreed:
-    """Return the cluster-wide part of `settings`, with the fields that no file has (epoch, identity, former) taken from
-    `agreed`.
+    """Return the cluster-wide part of `settings`. The fields `epoch`, `identity` and `former` track changes and are in
+    no file, so they are taken from `agreed`.
     """
     return msgspec.structs.replace(
         Agreed.from_settings(settings), epoch=agreed.epoch, identity=agreed.identity, former=agreed.former

@@ -1,9 +1,10 @@
 """A compatibility module that reads the heartbeat addresses for the volume export supervisor of an earlier release.
 Nothing else uses it.
 
-`quorate reload` does not replace that supervisor process. When it dies, its guardian process forks a new one, which
-imports this module from the installed files when it first needs the addresses from quorate.toml. All other modules in
-that process are from the earlier release, and `parser` is not compatible with them.
+The volume export supervisor is the process that oversees the export of a storage volume. `quorate reload` does not
+replace it. When it dies, a long-lived parent process (its guardian) forks a new supervisor. The new one imports this
+module from the installed files when it first needs the addresses from quorate.toml. All other modules in that process
+are from the earlier release, and `parser` is not compatible with them.
 """
 
 from __future__ import annotations

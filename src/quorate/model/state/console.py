@@ -1,11 +1,11 @@
 """The web console's credentials: API tokens, session revocations and keys.
 
-They are stored as secrets of pseudo-resources, and the peer RPC service replicates them together with the secrets of
-real resources. No CIB resource can have ":" in its name, so none can access them. Of two values, the one with the
-higher version wins.
+They are stored like secret resource parameters (`model.secrets`), under the names of pseudo-resources. The peer RPC
+service replicates them together with the secrets of real resources. The pseudo-resources have ":" in their names. No
+CIB resource can, so none can access these secrets. Of two values, the one with the higher version wins.
 
-`CredentialRegistry` is what a node's console process receives. It has the token hashes and the session signing key, but
-never the key of the certificate authority.
+`Book` is the credential registry that a node's console process receives. It has the token hashes and the session
+signing key, but never the key of the certificate authority.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ SESSION_KEY_PARAMETER: Final = "sessions"  # the key that signs sessions, hexade
 REGISTRY_FILE, CERTIFICATE_FILE, AUTHORITY_FILE = "book", "tls.pem", "authority.pem"  # file names in RUN_DIR/console
 TOKEN_NAME: Final = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}")
 DAY: Final = 86_400
-DUTY: Final = "duty"  # the signing purpose for the links in alerts
+# the signing purpose (see `model.signed`) for the links in alerts, whose contents are a `Duty`
+DUTY: Final = "duty"
 
 Scope = Literal["read", "operate", "configure"]
 Kind = TypeVar("Kind", bound=msgspec.Struct)
@@ -54,9 +55,9 @@ class Token(msgspec.Struct, frozen=True, kw_only=True):
 class SessionRevocation(msgspec.Struct, frozen=True, kw_only=True):
     """A revocation of all sessions of `user`.
 
-    `at` increases with each revocation, and invalidates the sessions that started under another value. Sessions from
-    earlier releases do not record that value. They are invalid if they started at or before `at`, read as wall-clock
-    seconds.
+    `at` increases with each revocation. A session records the value that `at` had when the session started, and is
+    invalid once the value differs. Sessions from earlier releases do not record it. They are invalid if they started at
+    or before `at`, read as wall-clock seconds.
     """
 
     user: str

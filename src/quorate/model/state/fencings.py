@@ -17,6 +17,8 @@ FILE_NAME = "fencing-tried"
 NODES_MAX = 256
 MANUAL_DEVICE = "manual"  # the device name for a fencing that an operator confirmed
 # the device name for a self-fencing wait: the node is known to have stopped, but not to be off
+# The device name that is recorded when the cluster waited for the node to self-fence. The node is then known to have
+# stopped its services, but not to be off.
 SELF_FENCING_DEVICE = "(lapse)"
 
 

@@ -1,11 +1,15 @@
 """Encodes and decodes the files that hold the replicated state: `cib-N.xml`, `journal-N` and `promise`.
 
-`cib-N.xml` is generation N, a snapshot of the CIB. `journal-N` has the log records since that snapshot. `promise` holds
-the epoch that the node has promised in the replication protocol, and is unrelated to self-fencing promises. A position
-in the log consists of a lineage (comparable to a Raft term) and an index.
+Terms:
+- generation: a numbered snapshot of the CIB. `cib-N.xml` is generation N, and `journal-N` has the log records since
+  that snapshot.
+- epoch: the number of an agreed membership.
+- lineage: the epoch of a membership that may change the configuration, comparable to a Raft term. A position in the log
+  consists of a lineage and an index.
+- promise: the epoch that the node has promised in the replication protocol. It is unrelated to self-fencing promises.
 
-`host/manager/storage` writes the files and handles corruption. `quorate doctor` reads them when no manager is running.
-This module does no I/O. A file without a valid checksum is rejected.
+`host/manager/storage` writes the files and handles corruption. `quorate doctor` reads them when the manager (quorate's
+main daemon) is not running. This module does no I/O. A file without a valid checksum is rejected.
 """
 
 from __future__ import annotations

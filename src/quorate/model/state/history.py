@@ -1,7 +1,11 @@
 """The storage format of the configuration history: records, their frames, notes about forks, and lineage tracking.
 
-A *lineage* is a stretch of the replicated log, comparable to a Raft term. A *fork* is a node's saved copy of its
-configuration, made when that had diverged and was replaced by the cluster's.
+Terms:
+- epoch: the number of an agreed membership.
+- lineage: a stretch of the replicated log, comparable to a Raft term. Its number is the epoch in which it began. A
+  `Position` is a lineage and an index in it.
+- fork: a saved copy of a node's configuration. The node makes it when its configuration has diverged and is replaced by
+  the cluster's.
 
 `host/manager/history` writes the history and `tools/history` reads it. This module does no I/O. A file is a sequence of
 frames. Each has its own checksum, and starts with a marker by which the next frame is found after corruption. The first
@@ -24,10 +28,11 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_json
 
-# A compact summary of the changes that a configuration contains: how far it got in each lineage. A position alone does
-# not show whether the newer of two configurations contains the older one, because two nodes that ran alone one after
-# the other count from the same epoch. Each lineage is therefore also identified by a digest of its first change. Bound:
-# only the last `LINEAGES_MAX` lineages with changes are kept, and nothing is known about older ones.
+# `Lineages` is a compact summary of the changes that a configuration contains: how far it got in each lineage. A
+# position alone does not show whether the newer of two configurations contains the older one. Two nodes that ran alone,
+# one after the other, count from the same epoch and can reach the same lineage number. Each lineage is therefore also
+# identified by a digest of its first change. Only the last `LINEAGES_MAX` lineages with changes are kept, and nothing
+# is known about older ones.
 
 LINEAGES_MAX = 64
 _COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d+:[0-9a-f]{16}:\d+)+) -->\s*")
@@ -111,10 +116,10 @@ DIRECTORY = "history"  # in the state directory
 FORKS_DIRECTORY = "forks"  # the directory next to the state's generation files
 FILE_NAME = lazy_pattern(r"changes-(\d{8})")
 FORK_NAME = lazy_pattern(r"(?:fork|odd)-[A-Za-z0-9._-]{1,100}")
-NOTE_SUFFIX = ".lost"
+NOTE_SUFFIX = ".lost"  # the suffix of the file that holds a fork's `LossNote`
 # a transient node attribute: the names of the node's forks that nobody has reviewed
 LOST_FORKS_ATTRIBUTE = "#configuration-lost"
-LOST_REPORTED_MAX = 5
+LOST_REPORTED_MAX = 5  # the most forks that the attribute names
 RECORD_BYTES_MAX = 256 * 1024 * 1024
 _FRAME_MARKER = b"\xffQH1"
 _FRAME_HEADER = struct.Struct(">4sI8s")  # marker, payload length, payload digest
@@ -127,10 +132,10 @@ class HistorySnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     at: int  # wall seconds
     document: bytes
     lineages: Lineages = ()
-    # The `entries.Change` that led to it, without its XML. It is b"" if the configuration came from another node or was
-    # found at start-up.
+    # The `entries.Change` that led to this configuration, without its XML. It is b"" if the configuration came from
+    # another node or was found at start-up.
     change: bytes = b""
-    # If this configuration replaced the node's own, the name of the fork as which that was saved.
+    # If this configuration replaced the node's own: the name of the fork in which the replaced one was saved.
     fork: str = ""
 
 

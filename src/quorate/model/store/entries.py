@@ -2,8 +2,10 @@
 (`Image`).
 
 The terms are etcd's. A key has the revisions of its creation and of its last change. A transaction runs `then` if all
-of `compare` is true, and `otherwise` if not. Both nodes apply the same entries in the same order. This format is also
-the on-disk format, so any change needs a new number in `RULES`.
+of `compare` is true, and `otherwise` if not. A *boot* is one run of a node's machine, identified by its boot id.
+
+Both nodes apply the same entries in the same order. This format is also the on-disk format, so any change needs a new
+number in `RULES`.
 """
 
 from __future__ import annotations
@@ -17,9 +19,10 @@ import msgspec
 from quorate.model.decoding import decoded
 
 RULES = 1  # the newest entry format that this release supports
-REQUEST_BYTES_MAX = 60 * 1024  # so that a request fits into one engine message
+# so that a request fits into one message of the engine (the cluster's messaging layer)
+REQUEST_BYTES_MAX = 60 * 1024
 KEYS_MAX, LEASES_MAX = 10_000, 1_000
-BYTES_MAX = 4 * 1024 * 1024
+BYTES_MAX = 4 * 1024 * 1024  # the most bytes that all keys and values may have together
 OPERATIONS_MAX = 1024  # per transaction, including nested ones
 NESTING_MAX = 8
 
@@ -190,7 +193,8 @@ class UnbrokenMark(msgspec.Struct, frozen=True, kw_only=True):
 
     boot: str
     generation: int
-    peer_boot: str = msgspec.field(default="", name="met")  # the boot of the other node that this node last met
+    # the boot of the other node that this node last synchronized with
+    peer_boot: str = msgspec.field(default="", name="met")
     is_gone: bool = False  # that boot has since withdrawn, or is off
     is_off: bool = False  # that boot is known to be powered off or reset
 

@@ -1,11 +1,13 @@
-"""The messages between the key-value store's processes on its two nodes. The engine (the membership and messaging
-layer) delivers them in total order.
+"""The messages between the key-value store's processes on its two nodes.
 
-Each message names the view (the membership) in which it was sent. If the engine delivers it in the next view, it is
-ignored.
-
-When the nodes connect, the *source* sends its state to the *joiner*. The in-sync *replica set* consists of the disks
-that must have every acknowledged change.
+Terms:
+- engine: the membership and messaging layer. It delivers these messages in total order.
+- view: one membership. Each message names the view in which it was sent. If the engine delivers it in the next view, it
+  is ignored.
+- source, joiner: when the nodes connect, the source sends its state to the joiner.
+- replica set: the in-sync disks, which must have every acknowledged change.
+- boot: one run of a node's machine, identified by its boot id.
+- claim: a named lock (`quorate claim`) that only one holder can have at a time.
 """
 
 from __future__ import annotations
@@ -28,11 +30,11 @@ class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     view: View
     node: str
     boot: str
-    disk: str
-    cluster: int
+    disk: str  # the identity of the node's disk
+    cluster: int  # the random id of the store, which both disks share
     replica_set: ReplicaSet = msgspec.field(name="crew")
     length: int  # The number of entries in its log.
-    digest: int
+    digest: int  # covers all entries of its log
     is_unbroken: bool  # in this boot, the node has had the whole state and a replica set of both disks
     presumed_off_boot: str = msgspec.field(
         default="", name="held_for_off"

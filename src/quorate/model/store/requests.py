@@ -1,7 +1,14 @@
 """The client protocol of the key-value store: the requests of local programs, and the replies.
 
 `RUN_DIR/store.sock` carries frames with one msgpack value each. Each reply has the number of its request, so a
-connection may have several requests in flight. A *claim* is a named lock that only one holder can have at a time.
+connection may have several requests in flight.
+
+Terms:
+- claim: a named lock that only one holder can have at a time.
+- boot: one run of a node's machine.
+- generation: the number of the current in-sync replica set, which consists of the disks that have every acknowledged
+  change.
+- manager: quorate's main daemon.
 """
 
 from __future__ import annotations
@@ -166,7 +173,7 @@ class ClaimList(msgspec.Struct, frozen=True, tag="held"):
 
 
 class Unavailable(msgspec.Struct, frozen=True, tag="unavailable"):
-    """The reply that a request cannot be served now. The store's process may fill in `about` and `waiting_for`."""
+    """The reply that a request cannot be served now. The store's process may fill in `about` and `because`."""
 
     code: str  # the reason: a code from the table `store` in `model.words`
     may_take_effect: bool = msgspec.field(default=False, name="may_count")  # the change may still take effect
@@ -179,7 +186,10 @@ class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
 
     node: str
     other: str
-    mode: str  # "waits", "going", "alone", "meeting", "both" or "closed"
+    # The mode is "waits" (alone, and not allowed to continue yet), "going" (preparing to continue alone), "alone"
+    # (serving without the other node), "meeting" (synchronizing with it), "both" (serving from both disks) or "closed"
+    # (the values may lack acknowledged changes).
+    mode: str
     why: str  # why the store accepts no changes; "" if it does
     generation: int
     revision: int
@@ -226,7 +236,7 @@ class Answered(msgspec.Struct, frozen=True, array_like=True):
 
     number: int
     answer: Union[Reply, StoreState, Watching, WatchEvents, WatchEnded]
-    cluster: int = 0
+    cluster: int = 0  # the random id of the store
     generation: int = 0
     revision: int = 0
 
@@ -288,8 +298,10 @@ def prefix_end(prefix: bytes) -> bytes:
 
 
 def is_disabled(answer: Unavailable) -> bool:
-    """Return whether the reply comes from a disabled store. Such a store replies "leaving" to the process that guards a
-    claim.
+    """Return whether the reply comes from a store that is disabled after an internal error.
+
+    Such a store usually replies with the code `DISABLED`. To the process that guards a claim it replies "leaving"
+    instead, so `because` is checked too.
     """
     return answer.code == DISABLED or (answer.because is not None and answer.because.code == f"store.{DISABLED}")
 

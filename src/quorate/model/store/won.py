@@ -1,10 +1,11 @@
-"""The private node attribute in which a node's key-value store reports to the managers which keys it has won, and why
-it is closed.
+"""The private node attribute in which a node's key-value store reports which keys it has won, and why it is closed
+(accepts no changes). The managers (quorate's main daemons) read it.
 
 A key is *won* if it has a lease and was created by a transaction that required it to be absent. That is how a primary,
-such as Patroni's, takes its leader key. When the nodes lose contact, these keys count like promoted instances in
-deciding which node fences first, and a claim from `quorate claim` counts like a started instance. Otherwise the
-replica's node could fence the primary's.
+such as Patroni's, takes its leader key. A *claim* is a named lock from `quorate claim`.
+
+When the nodes lose contact, the cluster decides which node fences first. In that decision, won keys count like promoted
+instances, and a claim counts like a started instance. Otherwise the replica's node could fence the primary's.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ CAUSE_ATTRIBUTE = "#store-fault"  # the error that has disabled the store; it co
 DISABLED = "disabled"
 COUNT_MAX = 1000
 _NAME_CHARACTERS_MAX = 255
-PERSISTENT_REASONS = (  # reasons for being closed that persist until an operator acts
+# The reasons for being closed that persist until an operator acts. They are codes in the message table `store`.
+PERSISTENT_REASONS = (
     "may-be-old",
     "missing-disk",
     "new-disk",

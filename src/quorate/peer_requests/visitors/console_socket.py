@@ -47,7 +47,8 @@ from .judge import Authenticator, Refused
 
 _FOLLOW_UP_REQUESTS: Final = (protocol.Fate, protocol.WaitIdle)  # These only ask about requests that were already made.
 _OPERATE_ATTRIBUTES: Final = ("standby", "maintenance")
-ANSWERS_BY_LINK: Final = ("now", "no")  # The answers that may be given through the signed link in an alert.
+# The answers that may be given through the signed link in an alert: fail over now, or do not fail over.
+ANSWERS_BY_LINK: Final = ("now", "no")
 OPERATE_XPATHS: Final = (
     "//nodes/node/instance_attributes/nvpair[@name='standby']",
     "//nodes/node/instance_attributes/nvpair[@name='maintenance']",
@@ -57,7 +58,7 @@ OPERATE_XPATHS: Final = (
     "//crm_config/cluster_property_set/nvpair[@name='maintenance-mode']",
     "//constraints/rsc_location[starts-with(@id,'cli-')]",
 )
-_ACL_USER = "visitor"
+_ACL_USER = "visitor"  # the made-up user as which a patch is checked against `OPERATE_XPATHS`
 
 
 def _scope_violation(principal: AuthenticatedUser, node: str, request: protocol.Request) -> str:
@@ -71,7 +72,7 @@ def _scope_violation(principal: AuthenticatedUser, node: str, request: protocol.
         return f"The console never asks for this ({type(request).__name__})"
     if isinstance(request, _FOLLOW_UP_REQUESTS):
         return ""
-    if principal.incident:
+    if principal.incident:  # the session comes from an alert's link, and is limited to one incident
         if isinstance(request, protocol.TakeoverAsked) and request.node == node and request.decision in ANSWERS_BY_LINK:
             return ""
         return f"This link shows the incident {principal.incident} and nothing else"
@@ -246,25 +247,25 @@ class ConsoleSocket:
         if not CONSOLE_BACKEND.allows(Role.SERVICE, request):
             raise Refused("not-signed-in", "This request requires a signed-in user")
         match request:
-            case visits.For():
+            case visits.For():  # a request to the manager on behalf of a user
                 await self._serve_user_request(request, writer)
-            case visits.Judge():
+            case visits.Judge():  # identify the user to whom a credential belongs
                 await _send(writer, _reply(request, data=await self._identify(request.proof)))
             case visits.CheckLink():
                 self._authenticator.check_code(request.code)
                 await _send(writer, _reply(request))
-            case visits.Enter():
+            case visits.Enter():  # log in with the code of a login link
                 await _send(writer, _reply(request, data=self._authenticator.log_in(request.code)))
-            case visits.OnDuty(incident=""):
+            case visits.OnDuty(incident=""):  # verify the link in an alert
                 await _send(writer, _reply(request, data=self._authenticator.verify_alert_link(request.link)))
-            case visits.OnDuty():
+            case visits.OnDuty():  # start a session from the link in an alert
                 await _send(
                     writer,
                     _reply(request, data=self._authenticator.start_alert_session(request.link, request.incident)),
                 )
-            case visits.Guest():
+            case visits.Guest():  # identify the sender of a request to a public page
                 await _send(writer, _reply(request, data=self._authenticator.rate_limit_key(request)))
-            case visits.Leave():
+            case visits.Leave():  # log out
                 self._authenticator.log_out(request.proof)
                 await _send(writer, _reply(request))
             case _:

@@ -2,7 +2,10 @@
 session, or the signed link in an alert.
 
 It runs in the peer RPC service as root, where `console_socket` and `login_socket` use it. A session starts from a
-one-time login link, or from an alert's link, in which case it may see only that incident.
+one-time login link or from an alert's link. In the second case, it may see only that alert's incident.
+
+`Book` is the credential registry, with the API tokens, session revocations and a signing key. `Duty` is the signed
+content of an alert's link, and `Guest` describes the sender of a request to a public page.
 """
 
 from __future__ import annotations
@@ -198,6 +201,11 @@ class Authenticator:
         return None if socket_id is None or kind != SESSION else sessions.read_session(cookie, self.key, socket_id)
 
     def _is_valid(self, session: Session) -> bool:
+        """Return whether a session has neither expired nor been revoked.
+
+        `closed_at` is the time of the user's last revocation of all sessions. A session records the value that it had
+        when the session began. A session from an earlier release does not, and must have begun after that time.
+        """
         closed_at = self.registry().revocations.get(session.user, 0)
         is_current = closed_at < session.began_at if session.closed_at is None else closed_at == session.closed_at
         return is_current and self.now() < session.ends_at and session.id not in self._revoked
@@ -212,6 +220,7 @@ class Authenticator:
                 return f"session {session.id}"
         if request.code and self._codes.peek(request.code, self.now()) is not None:
             return f"link {token_hash(request.code)}"
+        # a mark is a short signature of the link
         has_valid_mark = secrets.compare_digest(mark(request.link, key).encode(), request.mark.encode())
         is_authentic = bool(key and request.link) and (
             has_valid_mark or signed.verify_and_decode(request.link, Duty, key, DUTY) is not None
@@ -235,7 +244,7 @@ class Authenticator:
         invitation = self._codes.consume(code, self.now())
         assert invitation is not None
         now = self.now()
-        # For a user who logs in again in the second in which their sessions were closed.
+        # The session must begin after the last revocation, even if the user logs in again within the same second.
         began_at = max(now, self.registry().revocations.get(invitation.user, 0) + 1)
         return self._start_session(
             Session(

@@ -25,7 +25,7 @@ PatchFactory = Callable[[], list[Any]]
 class Bug(msgspec.Struct, frozen=True, kw_only=True):
     """A mutant: a bug that is patched in on purpose."""
 
-    description: str = msgspec.field(name="text")  # Its description.
+    description: str = msgspec.field(name="text")  # What the bug does.
     make_patches: PatchFactory = msgspec.field(name="plant")  # Returns the patches.
     acts: tuple[str, ...] = ()  # The scenarios that expose it quickly.
     pieces: tuple[str, ...] = ()  # The optional parts that the simulated configuration needs to expose it.
@@ -57,9 +57,9 @@ class Outcome(Protocol):
 class ScenarioOutcome(Outcome, Protocol):
     """The result of one seed of a scenario campaign."""
 
-    virtual_s: float
-    digest: int
-    acts: Counter[str]
+    virtual_s: float  # the simulated time, in seconds
+    digest: int  # a checksum of the run's trace
+    acts: Counter[str]  # how often each scenario ran
     trace: tuple[str, ...]
 
 

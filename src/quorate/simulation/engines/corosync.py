@@ -81,6 +81,7 @@ class _Daemon:
         self.forget()  # This also initializes the other attributes.
 
     def forget(self) -> None:
+        """Reset the state that is lost when Corosync exits."""
         self.ring: _RingLog | None = None
         self.position = 0  # The number of the ring's entries that this node has delivered.
         self.group_members: tuple[int, ...] = ()
@@ -89,7 +90,7 @@ class _Daemon:
         self.queue: deque[_Entry] = deque()
         self.client = 0  # The number of the open handle, or 0 for none.
         self.has_client_joined = False
-        self.has_seen_all = False
+        self.has_seen_all = False  # It has been in a ring with all nodes.
 
 
 class SimulatedCorosync:
@@ -100,7 +101,7 @@ class SimulatedCorosync:
         self.network = network
         self.token_ns = token_ns
         self._two_node = two_node  # Like votequorum's option: one node is quorate once it has seen the other.
-        self._is_vetoing = False
+        self._is_vetoing = False  # A quorum device withholds its vote, so no ring is quorate.
         self._vetoing_since = 0
         self._random = world.stream("corosync")
         self._nodes: dict[int, Host] = {}
@@ -314,7 +315,8 @@ class SimulatedCorosync:
         nodes = tuple(daemon.node for daemon in daemons)
         highest_position = max(daemon.position for daemon in daemons)
         own_positions = [index + 1 for index, entry in enumerate(old_ring.entries) if entry.sender in nodes]
-        delivers_own = self._random.random() < 0.5  # Behind a gap, a node may not deliver its own entries.
+        # If an earlier entry is missing, a node may not deliver even its own entries.
+        delivers_own = self._random.random() < 0.5
         upto = max([highest_position, *own_positions[-1:]]) if delivers_own else highest_position
         upto = self._random.randint(upto, len(old_ring.entries)) if delivers_own else upto
         for daemon in daemons:

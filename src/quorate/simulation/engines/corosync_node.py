@@ -159,6 +159,7 @@ class CorosyncSimulatedNode(SimulatedNode):
             self._client_handle += 1
             if self.corosync_process.alive:
                 self._corosync.on_client_exited(self.id)
+            # The node has left the cluster, or its supervisor has given up on the manager.
             if self.departed or self.gave_up:
                 run = self.corosync_process.run
                 self.environment.world.after(

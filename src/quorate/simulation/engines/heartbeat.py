@@ -1,5 +1,8 @@
 """Simulated nodes with quorate's own engine (its membership and messaging layer, which replaces Corosync). Each runs
 the real `HeartbeatEngine`, and every packet crosses the simulated network.
+
+The engine's client is the manager, the main process of a node. An incarnation is a number that identifies one run of
+the engine or the manager.
 """
 
 from __future__ import annotations
@@ -26,9 +29,11 @@ HEADER_BYTES = 24
 
 
 class ReducedBeatConfiguration(EngineConfiguration, frozen=True):
-    """Sends four heartbeats per token timeout instead of ten, because heartbeats are a third of the cost of a run.
+    """An engine configuration that sends four heartbeats per token timeout instead of ten. Heartbeats are a third of
+    the cost of a simulated run.
 
-    The group layer's own simulation uses the full rate, and so does an adaptive token.
+    The full rate is still used if the token timeout is adaptive (`token_min_ms`), and in the separate simulation of the
+    group layer.
     """
 
     @property
@@ -63,7 +68,9 @@ class Datagram:
 
 
 class HeartbeatEngines:
-    """The engines of a cluster, and the transport between them. The settings must have a `file`."""
+    """The engines of a cluster, and the transport between them. `settings.file`, the content of quorate.toml, must be
+    set.
+    """
 
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
         self._network = network
@@ -143,6 +150,9 @@ class HeartbeatNode(SimulatedNode):
         self._last_renewals = Renewals()
 
     def renewals(self) -> Renewals:
+        """Return when each peer last confirmed its contact with this node. The watchdog is fed on this basis, and the
+        last values remain after the engine has exited.
+        """
         if self.engine is not None:
             self._last_renewals = self.engine.renewals.snapshot()
         return self._last_renewals

@@ -1,13 +1,24 @@
-"""A fast model of the group layer that implements only its contract: views (agreed memberships) and totally ordered
-messages.
+"""A fast model of the group layer (membership and messaging) that implements only its contract: views and totally
+ordered messages.
 
-The real engines have their own simulations (`group`, `corosync`), in which every heartbeat is sent; those make up most
-of the cost of simulating a cluster. Here a view follows directly from the network's cuts and from which engines are
-running.
+Terms:
+- engine: the process that provides the group layer on a node. Its client is the manager, the node's main process.
+- ring: a set of engines that can all reach each other. Its coordinator, the node with the lowest id, orders the
+  messages.
+- view: a membership that the nodes have agreed on. It consists of a ring and the managers that have joined it.
+- transitional members: the members that have moved together from the previous view to the current one.
+- renewal: a peer's answer to a heartbeat. It extends the node's lease, the time until the node must self-fence.
+- agreed settings (`Agreed`): the settings that all nodes share. Their epoch increases with each change.
 
-The model keeps these properties of the real engines. A loss is noticed after the token timeout, and a return sooner.
-Nodes that move together from one view to the next have delivered the same messages. A message that the others have not
-received is sent again. Each node receives each message at a different time.
+The real engines have their own simulations (`group`, `corosync`), in which every heartbeat is sent. Heartbeats make up
+most of the cost of simulating a cluster. Here a view follows directly from the network's cuts and from which engines
+are running.
+
+The model keeps these properties of the real engines:
+- A loss is noticed after the token timeout, and a return sooner.
+- Nodes that move together from one view to the next have delivered the same messages.
+- A message that the others have not received is sent again.
+- Each node receives each message at a different time.
 """
 
 from __future__ import annotations
@@ -186,7 +197,8 @@ class Views:
 
     def renewals(self, node: int, now: int) -> Renewals | None:
         """Return the lease renewals that heartbeats would give this node, or None while its engine is not running.
-        `now` is by its own clock.
+
+        `now` is the time on this node's own clock.
         """
         engine = self._engines[node]
         ring = engine.ring
@@ -348,7 +360,9 @@ class Views:
             self._form_view(nodes)
 
     def _spread_settings(self) -> None:
-        """Send newer settings to each node that can reach a node in another view that has them."""
+        """Send newer settings to each node that lacks them, if it can reach a node that has them and is in another
+        view.
+        """
         for engine in self._engines.values():
             for other in self._engines.values():
                 peer_settings, own_settings = other.agreed, engine.agreed

@@ -37,7 +37,10 @@ class ViewsEngines(Views):
 
 
 class ViewsNode(SimulatedNode):
-    """A node that notifies the model when its engine starts, stalls and exits. It also takes two shortcuts for speed."""
+    """A node that notifies the model when its engine starts, stalls and exits.
+
+    For speed, it passes requests to the engine without a delay, and does not copy the CIB for the scheduler.
+    """
 
     def __init__(
         self, machine: SimulatedMachine, environment: Surroundings, manager: ManagerConfiguration, views: Views
@@ -48,6 +51,7 @@ class ViewsNode(SimulatedNode):
         views.add(self)
 
     def renewals(self) -> Renewals:
+        """Return when each peer last confirmed its contact with this node. The watchdog is fed on this basis."""
         previous = self._last_renewals
         current = self._views.renewals(self.id, self.now) if self.runs_engine == "heartbeat" else None
         if current is not None:

@@ -298,11 +298,11 @@ class ArbiterCut(Fault, frozen=True, kw_only=True):
 
 
 class ArbiterLies(Fault, frozen=True, kw_only=True):
-    """A vetoing arbiter objects to one node for no reason, or does not answer it."""
+    """An arbiter with a veto, whose consent a partition needs, objects to one node for no reason or does not answer it."""
 
     arbiter: str
     node: str
-    verdict: Verdict = msgspec.field(name="says")
+    verdict: Verdict = msgspec.field(name="says")  # What the arbiter answers to that node.
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.arbiters.models[self.arbiter].verdicts[self.node] = self.verdict

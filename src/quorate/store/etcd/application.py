@@ -108,7 +108,7 @@ LARGE_BODY_BYTES = (
     4 * 1024
 )  # Larger requests are decoded one per iteration of the event loop, so that small ones run in between.
 UNREAD_SECONDS = 30.0  # how long a client may leave the events of its watch unread
-# A read that the store refuses only while it is closed, when it refuses everything.
+# A read that tests whether the store is serving. The store refuses it only while it refuses every request.
 _PROBE = requests.Read(requests.PUBLIC_PREFIX, is_fresh=False)
 _JSON = (b"content-type", b"application/json")
 

@@ -120,7 +120,9 @@ class StoreLink:
         self._watches.clear()
 
     async def send_request(self, request: requests.Request, uid: int | None = None) -> requests.Answered:
-        """Send a request on behalf of the user `uid`, and return the reply. Raises Refusal if the store does not reply."""
+        """Send a request on behalf of the user `uid`, and return the reply. Raises EtcdError if the store does not
+        reply.
+        """
         may_repeat = isinstance(request, requests.Read | requests.Grant | requests.Renew)
         for _ in range(2 if may_repeat else 1):
             try:
@@ -142,7 +144,7 @@ class StoreLink:
     async def watch(self, request: requests.Watch, uid: int | None = None) -> AsyncGenerator[requests.Answered, None]:
         """Yield all replies of the store to a watch.
 
-        The stream ends when events may have been missed. Raises Refusal if the watch cannot start.
+        The stream ends when events may have been missed. Raises EtcdError if the watch cannot start.
         """
         number = await self._send(request, uid)
         self._watches[number] = backlog = _Backlog()
@@ -161,7 +163,7 @@ class StoreLink:
             self._write(requests.Unwatch(number))
 
     async def _send(self, request: AnyRequest, uid: int | None) -> int:
-        """Wait for the connection, send a request, and return its number. Raises Refusal.
+        """Wait for the connection, send a request, and return its number. Raises EtcdError.
 
         Another task reads the replies, so the reply cannot arrive before the caller waits for it.
         """

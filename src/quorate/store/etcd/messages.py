@@ -73,7 +73,7 @@ def error_for_refusal(answer: requests.Unavailable | requests.Refused) -> EtcdEr
 
 
 TTL_MIN, TTL_MAX = 2, 9_000_000_000  # seconds, as in etcd
-STEPS_MAX = 128
+STEPS_MAX = 128  # the most operations in one branch of a transaction
 _INT64_LIMIT = 2**63
 # etcd's compare target -> (the store's attribute, the JSON field with the operand)
 _COMPARE_TARGETS = {
@@ -88,7 +88,8 @@ Message = Mapping[str, Any]
 class ResponseHeader(msgspec.Struct, frozen=True):
     """The header of every response.
 
-    `term` grows with the generation of the store. Patroni considers a server stale if its term decreases.
+    `term` is etcd's Raft term. Here it is the generation of the store, which grows whenever its set of in-sync replicas
+    changes. Patroni considers a server stale if its term decreases.
     """
 
     cluster: int
@@ -122,6 +123,7 @@ def range_request(fields: Message) -> requests.Read:
 
 
 def put_request(fields: Message) -> requests.Do:
+    # `Do` is the store's request to run a transaction.
     return requests.Do(Transaction(then=(_parse_put(fields),)))
 
 

@@ -50,7 +50,7 @@ async def serve(
     unprivileged.confine("etcd", [Need("run", str(paths.run)), Need("read", "/etc/passwd")], log)
     stop_requested = asyncio.Event()
     loop = asyncio.get_running_loop()
-    loop.add_reader(logs.fileno(), logs.take, log)
+    loop.add_reader(logs.fileno(), logs.take, log)  # The supervisor passes the open log file over `logs`.
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(signal_number, stop_requested.set)
     link_tasks = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}
@@ -71,6 +71,7 @@ async def serve(
 
 def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the gateway in the forked process, and return its exit status."""
+    # Release all other files that were inherited from the supervisor.
     unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
     log = Log(settings.node, "etcd", settings.log_file)
     try:

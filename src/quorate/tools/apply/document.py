@@ -46,7 +46,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
 
     source: str
     cluster: str = ""  # "" if the document names no cluster
-    # None if the document has no nodes. Their `node` is always the first node, whichever machine this is.
+    # None if the document has no nodes. `Settings.node` is always the first node, whichever machine this is.
     settings: Settings | None = None
     values: Raw = {}  # the keys of the settings as they were written
     resources: ResourcesTable = ResourcesTable()

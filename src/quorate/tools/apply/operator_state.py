@@ -93,6 +93,7 @@ def copy_operator_state(used_ids: set[str], old: Element, new: Element) -> None:
     pairs_to_copy += [
         (PARAMETERS, pair)
         for pair in old.iterfind(f"{PARAMETERS}/nvpair")
+        # `MARK` begins the placeholder for a secret that `cibsecret` keeps.
         if (pair.get("value") or "").startswith(MARK)
     ]
     for tag, pair in pairs_to_copy:

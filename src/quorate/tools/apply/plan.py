@@ -131,6 +131,7 @@ def _transition_outage(root: etree._Element, now: LocalTime) -> Outage:
 ATTEMPTS = 10  # attempts to apply the patch; each can lose against a concurrent change
 _POLL_SECONDS = 0.5
 _UNREACHABLE_STATES = ("unseen", "lost")  # states of a node that is unreachable and may still run services
+# States of an offline node: fenced, shut down cleanly, shut down with resources still running, and presumed off.
 _OFFLINE_STATES = ("down", "left", "holding", "lapsed")
 
 _T = TypeVar("_T")
@@ -154,7 +155,7 @@ class ApplyPlan(msgspec.Struct, frozen=True, kw_only=True):
     new_settings: Agreed | None  # the new cluster-wide settings; None: unchanged
     settings_changes: tuple[str, ...]  # a description of each changed setting
     change: resources.ResourceChange
-    outage: Outage
+    outage: Outage  # the change to the CIB
     kept_operator_state: tuple[str, ...]  # standby, maintenance and the like that stay in force
     ended_operator_state: tuple[str, ...]  # those that the document ends
     warnings: tuple[str, ...]
@@ -318,7 +319,7 @@ class ApplyRun:
     def _status(self) -> protocol.StatusReply:
         """Return the status of a cluster that is ready for a change. Otherwise this raises NotReady.
 
-        Half of a cluster may hold an old configuration, so it cannot even confirm that nothing differs.
+        A partition without quorum may hold an old configuration, so it cannot even confirm that nothing differs.
         """
         try:
             status = self._backend.status(cib=False)
@@ -349,7 +350,8 @@ def _check_settings(cluster: SettingsClient, agreed: Agreed, force: bool) -> lis
 def _absent_node_warnings(status: protocol.StatusReply, *, needs_all: bool) -> Iterator[str]:
     """Yield a warning for each absent node, or raise NotReady if `needs_all` is set and the node's state is unknown.
 
-    A node that is not known to be off may run services, and the first fence device to be configured would power it off.
+    A node that is not known to be off may run services. If the change added the cluster's first fence device, that node
+    would be powered off.
     """
     for node in status.nodes:
         if node.presence in _UNREACHABLE_STATES:

@@ -46,6 +46,7 @@ from . import operator_state
 from .document import Document, ResourcesTable
 from .operator_state import set_roles, stage_node_line
 
+# Properties that the cluster writes itself.
 WRITTEN_BY_CLUSTER = ("dc-version", "cluster-name", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh")
 # Properties that a new cluster starts with. Any other value was set by the operator.
 INITIAL_PROPERTIES = ((OPTION, REFUSED), (FAILOVER_TIME, AUTO))
@@ -410,9 +411,10 @@ def _verify(session: _ApplySession, document: Document, force: bool) -> list[str
 
 
 def _is_new(staged: StagedCib, name: str, text: str) -> bool:
-    """Return whether the finding `text` is about something that the object `name` did not already have.
+    """Return whether the finding `text` is about an attribute that the object `name` did not already have.
 
-    A name that was accepted earlier must not block every later change to the same object.
+    An attribute name that looks misspelt, but was accepted earlier, must not block every later change to the same
+    object.
     """
     original = find_object(staged.original.configuration, name)
     return original is None or not any(f"'{pair.get('name')}'" in text for pair in original.element.iter("nvpair"))

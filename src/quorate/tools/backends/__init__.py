@@ -167,5 +167,6 @@ def open_backend(call: Invocation) -> Backend:
 
     user = _acting_user(call)
     groups = () if user in ("", *_ADMINISTRATORS) else groups_of(user)
+    # `wire` is an existing connection to the manager.
     directory = "" if call.wire is not None else run_dir(call.environ)
     return LiveBackend(directory, client=call.name, user=user, groups=groups, wire=call.wire, argv=call.args)

@@ -32,6 +32,7 @@ PEER_TIMEOUT_SECONDS = 30.0  # includes the time that the nodes need to test new
 CHANGE_TIMEOUT_SECONDS = 120.0
 RESTART_WAIT_SECONDS = 15.0  # how long to wait for a manager or a peer RPC service to come back
 _POLL_SECONDS = 0.2
+# "graced": the node is up, but its manager is gone for the moment
 _REJOINING_STATES = ("joining", "graced")
 _TRANSIENT_REASONS = (peer_requests.NOT_UP.code, peer_requests.WENT_AWAY.code)
 _TRANSIENT_CODES = (

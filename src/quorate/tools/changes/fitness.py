@@ -88,8 +88,10 @@ def _endpoint(link: Link, node: str) -> tuple[object, ...]:
 
 
 def _engine_problems(current: Settings, agreed: Agreed) -> Iterator[str]:
-    """Yield the reasons why a different membership engine could not start here. It would take over the links' ports
-    from the current one.
+    """Yield the reasons why the proposed engine (the membership layer) could not start here, if it differs from the
+    current one.
+
+    The new engine would take over the links' ports from the current one. "heartbeat" is quorate's own, embedded engine.
     """
     if agreed.engine == current.engine:
         return

@@ -192,6 +192,7 @@ def _objections(reports: FitnessReports, expected_file: Agreed | None, engine: s
             yield _format_clock_skew(name, skew_ms)
         file_differences = (
             ()
+            # `is_behind`: the file only lags behind the agreed settings.
             if expected_file is None or report.file is None or report.is_behind
             else differences(expected_file.without_bookkeeping, report.file)
         )
@@ -245,7 +246,9 @@ def _format_clock_skew(name: str, skew_ms: float) -> str:
 
 
 def _key_mismatches(keys: Mapping[str, Sequence[str]], engine: str) -> Iterator[str]:
-    """Yield an objection for each node that shares no key with the first node. Every pair of nodes needs a common key."""
+    """Yield an objection for each node that shares no authentication key with the first node. Every pair of nodes needs
+    a common key.
+    """
     fingerprints_by_node = {name: set(fingerprints) for name, fingerprints in keys.items() if fingerprints}
     first_node = next(iter(fingerprints_by_node), "")
     for name, fingerprints in fingerprints_by_node.items():

@@ -1,7 +1,13 @@
 """Finds processes that are not confined and accesses that were denied, each with the commands that fix it.
 
-`quorate doctor` and `quorate confinement` use this. A role is a kind of quorate process that has its own SELinux domain
-or AppArmor profile.
+`quorate doctor` and `quorate confinement` use this.
+
+Terms:
+- module: the kernel's security module, SELinux or AppArmor.
+- role: a kind of quorate process that has its own SELinux domain or AppArmor profile. "arbiter" and "witness" are the
+  tie-breaker servers, which run as systemd units of their own.
+- need (`Need`): a path that a process must access, and what it uses the path for.
+- `Said`: a translatable message, as `say` returns it.
 """
 
 from __future__ import annotations
@@ -138,6 +144,7 @@ JOURNAL_COMMAND = (
 _TAIL_BYTES = 4 * 1024 * 1024
 _JOURNAL_TIMEOUT_SECONDS = 5
 _FIELD = re.compile(r'\b(\w+)=("[^"]*"|\S+)')
+# the time in a line of the audit log, and in a line of the journal
 _TIME = re.compile(r"audit\((\d+\.\d+):"), re.compile(r"^(\d+\.\d+) ")
 _DENIED_PERMISSIONS = re.compile(r"avc: +denied +\{ ([^{}]*) \}")
 _SELINUX_ROLE, _APPARMOR_ROLE = re.compile(r":quorate_([a-z]+)_t\b"), re.compile(r"\bquorate-([a-z]+)")
@@ -222,7 +229,7 @@ DENIALS_SECONDS = 24 * 3600
 ENABLE_COMMAND = "quorate confinement on"
 _LOCAL_PROFILE = "/etc/apparmor.d/local/quorate"
 _DIRECTORY_USES = ("run", "state", "store")
-# By the use of a path (`Need.use`), as is `_SELINUX_TYPES`.
+# The AppArmor permissions for each use of a path (`Need.use`). `_SELINUX_TYPES` has the SELinux type for each use.
 _APPARMOR_PERMISSIONS = {"read": "r", "log": "w", "device": "rwk"}
 _SELINUX_TYPES = {"read": "etc_t", "code": "lib_t", "log": "var_log_t", "device": "tty_device_t"}
 _SHOW_DENIALS_COMMANDS = {

@@ -226,6 +226,7 @@ def _query_network_problems(settings: Settings, uninspected: list[str]) -> tuple
     """
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
+            # the query for network problems
             query = protocol.TroublesQuery(serial=connection.next_serial())
             return connection.ask(query, protocol.TroublesReply, timeout=QUERY_TIMEOUT_SECONDS).problems
     except CommandFailed as failure:
@@ -268,8 +269,9 @@ def _query_peers(
         peers[name] = Peer(
             version=report.version,
             digest=report.digest,
+            # how far the peer's clock is ahead of ours
             ahead_ms=int(report.wall_ms - (earliest_ms + latest_ms) / 2),
-            within_ms=int(abs(latest_ms - earliest_ms) / 2) + 1,
+            within_ms=int(abs(latest_ms - earliest_ms) / 2) + 1,  # the margin of error of that estimate
             problems=report.problems,
             zone=report.zone,
             offsets=report.offsets,
@@ -330,9 +332,10 @@ def examine_for_peer(config: Path) -> peer_requests.Examined:
 
 
 def _renewal_gap_ms(settings: Settings) -> int:
-    """Return this node's longest gap between lease renewals.
+    """Return the longest time for which this node's lease was not renewed. A node self-fences when its lease expires.
 
-    It is 0 if the manager does not answer, which the querying node sees for itself.
+    The result is 0 if no process feeds a watchdog or enforces the lease here. It is also 0 if the manager does not
+    answer, which the querying node sees for itself.
     """
     if not has_feeder(settings.watchdog.timeout_ms if settings.watchdog.device else 0, settings.arbiters):
         return 0

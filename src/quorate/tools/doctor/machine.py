@@ -164,7 +164,8 @@ def _is_writable(mount_fields: str, fs_fields: str) -> bool:
 
 
 ROOT = Path("/")
-DELAY_SECONDS_MIN = 600  # long enough for another node to reboot
+# the least time for which logind must be able to delay a reboot: long enough for another node to reboot
+DELAY_SECONDS_MIN = 600
 # sorts after the drop-in of unattended-upgrades, which sets 30 s
 DROP_IN = "/etc/systemd/logind.conf.d/zz-quorate.conf"
 # later directories override files of the same name
@@ -250,18 +251,20 @@ def _read_text(path: Path) -> str:
         return ""
 
 
-# Problems of this node's key-value store that need an operator: why it stays closed, values that were set aside as no
-# longer valid, and a Patroni whose retry timeout is too short.
+# Problems of this node's key-value store that need an operator: why it stays closed (refuses requests), values that
+# were set aside as no longer valid, and a Patroni whose retry timeout is too short.
 
 
 STORE_CODE = "store-trouble"
 STORE_TIMEOUT_SECONDS = 2.0
-RETRY_SECONDS_MIN = 5  # `quorate reload` takes the node out of the store's group twice
+# The least `retry_timeout` that Patroni needs, because `quorate reload` takes the node out of the store's process group
+# twice.
+RETRY_SECONDS_MIN = 5
 UNREPORTED_REASONS = (
     "",
-    "not-off",
-    "no-right",
-    "meeting",
+    "not-off",  # the other node is not yet known to be off
+    "no-right",  # this partition may not fail over yet
+    "meeting",  # the two stores are still synchronising
     "starting",
     "leaving",
     "slow",
@@ -283,7 +286,7 @@ def store_problems(settings: Settings) -> Iterator[MachineProblem]:
         return  # the caller lacks permission; root will see any problem
     if store_status.why not in UNREPORTED_REASONS:
         yield _store_problem(say(f"store.{store_status.why}", node=store_status.other))
-    for path in store_status.kept:
+    for path in store_status.kept:  # the files with values that were set aside
         yield _store_problem(with_remedy(say("store.values-aside", path=path), say("store.look-and-delete", path=path)))
     for scope, database in databases.items():
         if database.retry_timeout < RETRY_SECONDS_MIN:

@@ -1,8 +1,10 @@
 """Builds an `Explanation` of one resource's placement from the reasons that the scheduler recorded.
 
-Each cause (an `ExplainedCause`) names its constraint, attribute, failure or option. `quorate explain` formats the
-result as text or JSON. `ws` is the scheduler's working set (the unpacked CIB), and a `view` is the `Explanation` of one
-primitive.
+The scheduler records a `Reason` for each change of a score. This module turns those into causes (`ExplainedCause`),
+each of which names its constraint, attribute, failure or option. `quorate explain` formats the result as text or JSON.
+
+`ws` is the scheduler's working set (the unpacked CIB), and a `view` is the `Explanation` of one primitive. A node's
+`verdict` is "chosen", "possible", "forbidden" or "unavailable".
 """
 
 from __future__ import annotations
@@ -38,8 +40,8 @@ def find(ws: WorkingSet, name: str) -> Resource | None:
 def explain(plan: Schedule, rsc: Resource, visited: frozenset[int] = frozenset()) -> Explanation:
     """Explain where a primitive runs, and why.
 
-    `plan` must have been scheduled with `explained=True`, and `rsc` is a primitive of its working set. `visited` holds
-    the indexes of the dependent resources whose explanation led to this one.
+    `plan` must have been scheduled with `record_causes=True`, and `rsc` is a primitive of its working set. `visited`
+    holds the indexes of the dependent resources whose explanation led to this one.
     """
     ws = plan.working_set
     assert ws is not None
@@ -98,7 +100,8 @@ def _nodes_for(ws: WorkingSet, rsc: Resource) -> list[Node]:
 def _dependency_cause(
     plan: Schedule, rsc: Resource, view: Explanation, visited: frozenset[int]
 ) -> ExplainedCause | None:
-    """Return the cause that a resource on which `rsc` depends does not run either, with the reason for that.
+    """If `rsc` depends on a resource that does not run either, return a "needs" cause that names that resource and says
+    why it does not run.
 
     In a chain of such dependencies, the last one is named.
     """
@@ -181,7 +184,7 @@ def _recorded_reasons(ws: WorkingSet, rsc: Resource) -> list[Reason]:
         reasons += [reason for reason in ancestor.reasons if reason.cause in _CLONE_WIDE_CAUSES]
     if rsc.blocked or stopped.why_unmanaged(ws, rsc) is None:
         reasons = [reason for reason in reasons if reason.cause is not Cause.UNMANAGED]
-    if ws.ledger is not None:
+    if ws.ledger is not None:  # The ledger records the cause of each score change.
         reasons += ws.ledger.reasons_for(rsc)
         if rsc.parent is not None:
             # bans on the parent; its location constraints are already among the instance's reasons

@@ -31,6 +31,8 @@ class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
     """One cause in an explanation.
 
     `kind` determines what `subject` is: the id of a constraint, an attribute, an option, an operation or a resource.
+    `score` is the score that the cause contributes, or for a clone's limit or minimum the number of instances. `detail`
+    is a short phrase with the current values, such as "pingd is 0".
     """
 
     kind: str  # a `Cause` in lower case with dashes: location, colocation, fail-count, standby, ...

@@ -132,7 +132,7 @@ def _common_exclusion_cause(rsc: Resource, view: Explanation) -> ExplainedCause 
             return max(latest_failures, key=lambda cause: len(cause.detail or ""))
         newest_failure = max(
             rsc.failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0), default=None
-        )  # the same choice as in the doctor's verdict
+        )  # the same choice as in the summary of `quorate doctor`
         underlying_cause = next(
             (
                 cause
@@ -227,6 +227,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield why a resource that is assigned to a node does not start."""
     starts = find_actions(rsc, op_key(rsc.id, "start"))
     is_explained = False
+    # It is not started, because nothing in this two-node cluster would prevent it from running twice.
     if rsc.index in ws.refused:
         yield ExplainedCause(kind=kind_of(Cause.UNDEFENDED), subject=OPTION, resource=rsc.id, detail=REFUSED)
         is_explained = True
@@ -280,6 +281,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
 
 def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what keeps the cluster from acting on a resource, and whether it is active on several nodes."""
+    # a node that left the cluster while running the resource, or was lost and may return with it
     departed_node = holding_node(ws, rsc)
     if rsc.blocked and departed_node is not None:
         yield ExplainedCause(

@@ -2,6 +2,9 @@
 
 Each sentence is built from one cause (`ExplainedCause`) or one `Trial`, a change that was tried on a copy of the CIB. A
 `view` is the `Explanation` of one primitive. This module adds no information of its own.
+
+`say` builds a localized message from its key in `model/words/english/why.py`, and `in_words` turns a message into text.
+The placeholder `points` is a formatted score.
 """
 
 from __future__ import annotations
@@ -135,7 +138,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
             return say("why.best", node=node, points=score_text)
         case "fencing":
             return say("why.fencing", detail=detail_text, subject=subject)
-        case "undefended":
+        case "undefended":  # nothing in this two-node cluster would prevent the resource from running twice
             return say("why.undefended", subject=subject, detail=detail_text)
         case "quorum":
             return say("why.quorum", subject=subject, detail=detail_text)

@@ -278,9 +278,12 @@ def _changes_for_cause(
 ) -> Iterator[_Change]:
     """Yield the changes that remove one cause.
 
-    If a constraint refers to a resource that is stopped on purpose, starting that resource comes before removing the
-    constraint. If that resource has only failed (`dependencies`), the constraint is left alone. Deleting what protects
-    data is never suggested: nothing is offered for DRBD's ban, and for a ticket only the way to grant it.
+    `dependencies` are the resources that `rsc` needs and that do not run. If a constraint refers to a resource that is
+    stopped on purpose, starting that resource comes before removing the constraint. If that resource has only failed,
+    the constraint is left alone.
+
+    Deleting what protects data is never suggested. Nothing is offered for DRBD's ban, and for a ticket only the way to
+    grant it.
     """
     kind, subject, other_id = cause.kind, cause.subject, cause.resource
     stopped_resource = None
@@ -357,6 +360,7 @@ def _changes_for_cause(
         yield _Change(
             "quorum", "have-quorum", None, "bring back enough nodes", lambda root: root.set("have-quorum", "1")
         )
+    # nothing in this two-node cluster would prevent the resource from running twice
     elif kind == "undefended" and subject is not None:
         yield _Change(
             "option",

@@ -1,8 +1,9 @@
 """Reads the configuration history from this node's files, for `quorate history`.
 
 Each entry is one configuration, with its author and its predecessor. The files are read from the newest backwards, only
-as far as needed. They hold full snapshots and the changes between them, which are replayed as logged. After an
-unreadable change the configuration is unknown until the next snapshot, and the entries say so.
+as far as needed. They hold full snapshots (`HistorySnapshot`) and the changes between them (`HistoryStep`), which are
+replayed as logged. After an unreadable change the configuration is unknown until the next snapshot, and the entries say
+so.
 
 The module also reads forks. A fork is a configuration that this node had but the cluster did not adopt.
 """
@@ -63,11 +64,12 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     note: str = ""  # A description, for an entry that was not made by a command.
     fork: str = ""  # The name of the fork that this configuration replaced, if any.
     problem: str = ""  # Why the configuration cannot be rebuilt.
-    epoch: str = ""
+    epoch: str = ""  # The CIB's epoch, preceded by its admin_epoch and a dot if that is not 0.
     compressed_cib: bytes = msgspec.field(default=b"", name="packed")  # b"" if the CIB cannot be rebuilt.
     compressed_previous_cib: bytes = msgspec.field(default=b"", name="before")  # b"" if the previous CIB is unknown.
     is_by_agent: bool = False  # A resource agent may have made the change, in which case `user` means nothing.
-    # A step of a node upgrade: it has a number, but changes nothing that users configured.
+    # The cluster made this change as a step of a node upgrade. It has a number, but changes nothing that users
+    # configured.
     is_upgrade_step: bool = msgspec.field(default=False, name="is_step")
 
     @property
@@ -319,7 +321,8 @@ class StoredFork(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     at: int
-    # None if the fork has nothing that the cluster lacks, or an earlier version stored it.
+    # The record of the lost changes. None if the fork has nothing that the cluster lacks, or if an earlier version
+    # stored it.
     note: LossNote | None = None
 
     @property

@@ -1,8 +1,19 @@
-"""The steps of `quorate import`, each of which can be undone: writing a node's files, `hold`, `switch` and `manage`.
+"""The steps of `quorate import`, which migrates a running Pacemaker cluster to quorate. Each step can be undone.
 
-Services are never stopped. Pacemaker is put into maintenance mode (`hold`), each node swaps its cluster software
-(`switch`), and quorate finds the services where they run and takes charge of them (`manage`). A step that would stop a
-service is refused.
+1. Write each node's files (`write_settings`, `write_state`).
+2. `hold`: put Pacemaker into maintenance mode.
+3. `switch`: on each node, stop the old cluster stack and start quorate.
+4. `manage`: end maintenance mode, so that quorate manages the services where it finds them running.
+
+Services are never stopped. A step that would stop a service is refused.
+
+Terms:
+- manager: quorate's cluster daemon on a node.
+- settings: the contents of quorate.toml. The parameter `target` is the path of that file.
+- engine: the membership layer, which is either quorate's own or Corosync.
+- generation: a numbered snapshot of the CIB in the state directory, stored as `cib/cib-N.xml`.
+- promise: the highest epoch (a number that grows with each membership change) that the manager has accepted. It is
+  stored in the file `cib/promise` and in each generation. An import writes 0.
 """
 
 from __future__ import annotations
@@ -174,6 +185,7 @@ def _is_untouched(directory: Path) -> bool:
         name for name in names if GENERATION_NAME.fullmatch(name) or JOURNAL_NAME.fullmatch(name) or name == "promise"
     ]
     if state_files != ["cib-1.xml"]:
+        # `promised` is still 0, as the import wrote it, unless a manager has written this generation
         return not state_files
     generation = decode_generation(1, (directory / "cib-1.xml").read_bytes())
     return generation is not None and generation.position == INITIAL_POSITION and generation.promised == 0
@@ -329,6 +341,7 @@ def manage(config: Path, undo: bool, force: bool) -> list[str]:
             _set_option(call, "maintenance-mode", "true")
             return ["quorate leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
         status = backend.status(cib=False)
+        # a node has switched once its manager is a cluster member and has finished joining
         unswitched_nodes = [node.name for node in status.nodes if not (node.manager and node.synced)]
         missing_services = (
             [] if force else _missing_services(settings, active_nodes_by_resource(backend.cib()), unswitched_nodes)

@@ -1,8 +1,15 @@
 """Builds the warning lines at the top of the cluster status: what is down, and what the loss of one more node would
 take down.
 
-The lines come from the points (summary findings) of the health check in `quorate.core.doctor.summary`. A point is left
-out if the manager (the node's cluster daemon) covers it in more detail in one of its own warnings.
+Terms:
+- point: one summary finding of the health check. `verdict` (in `quorate.core.doctor.summary`) returns all points.
+- rank: the group of a point. `DOWN` is a current outage, `NEXT` is an outage that the next node failure would cause,
+  and `REST` is everything else.
+- headline: the line that is printed for a point.
+- banner: a warning from the manager (the node's cluster daemon). The banners arrive in its `StatusReply`, and include
+  what the manager is waiting for.
+
+A point gets no headline if a banner covers it in more detail.
 """
 
 from __future__ import annotations
@@ -63,7 +70,8 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
     wait_lines = tuple(wait.text for wait in reply.waiting)
     # these come first, because they block everything else
     blocking_lines = tuple(wait.text for wait in reply.waiting if wait.stops_all)
-    # a headline already says this
+    # The "thin-quorum" banner warns that one more lost node costs the quorum. It is dropped if there is a headline
+    # about the next loss, which says the same.
     thin_quorum_warnings = {
         in_words(message) for message in reply.banner_messages if message.code == "manager.thin-quorum"
     }
@@ -90,10 +98,12 @@ def format_points(points: Iterable[Point], now: int, *, outages_only: bool = Fal
 
     points = tuple(points)
     lines, ranks = [], (Rank.DOWN,) if outages_only else tuple(Rank)
-    # without quorum, the manager does not report what ran on lost nodes
+    # The point "down-unseen" is normally covered by a banner. Without quorum it is not, because the manager then does
+    # not report what ran on lost nodes.
     lacks_quorum = any(point.code == "no-quorum" for point in points)
     for point in points:
-        # the manager says only that the arbiter (quorum tie-breaker) is silent
+        # The manager's banner says only that the arbiter (the quorum tie-breaker) does not answer. The point is
+        # therefore kept if it also names a risk.
         adds_detail = point.code == "arbiter" and bool(point.message.fields["risk"])
         is_covered = (
             point.code in _COVERED_BY_MANAGER and not (lacks_quorum and point.code == "down-unseen") and not adds_detail

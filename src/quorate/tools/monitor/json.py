@@ -29,15 +29,17 @@ def render(status: ClusterStatus) -> str:
             "quorate": reply.quorate,
             "votes": reply.votes,
             "expected_votes": reply.expected_votes,
+            # what the partition may do, out of "keep" (resources running), "fence", "write" and "take-over"
             "rights": list(reply.rights),
-            "view": list(reply.view),
-            "epoch": reply.epoch,
+            "view": list(reply.view),  # the ID of the current membership
+            "epoch": reply.epoch,  # a number that grows with each membership change; not the CIB's epoch
             "state": reply.controller_state,
         }
         value["links"] = [
             {"peer": link.peer, "link": link.link, "kind": link.kind, "address": link.address, "up": link.up}
             for link in reply.links
         ]
+        # each node's last known commitment to self-fence
         value["promises"] = msgspec.to_builtins(reply.promises)
     value["banners"] = list(status.top_lines)
     return json.dumps(value, indent=2, ensure_ascii=False) + "\n"

@@ -1,6 +1,10 @@
 """Writes the list of resources as text, as crm_mon and crm_resource print it.
 
-It also writes the sections about storage sets (a RAID with its volumes, which fails over between storage controllers).
+It also writes the sections about storage sets. A storage set is a RAID with its volumes. It normally runs on its home
+node, and fails over to another storage controller (a cluster node).
+
+`ws` is the `WorkingSet`, the scheduler's unpacked view of the CIB. A resource that is `removed` is an orphan: it is no
+longer configured. Its `history_id` is its ID in the CIB's status section.
 """
 
 from __future__ import annotations

@@ -1,8 +1,13 @@
 """Queries about a resource for the status display: whether it is active, on which nodes, in which state, and with which
 remarks.
 
-Everything is read from an unpacked `WorkingSet` (the scheduler's view of the CIB); the renderers only lay it out. A
-"collective" is a group, clone or bundle. The behaviour follows crm_mon's manual and its output on the test vectors.
+Everything is read from an unpacked `WorkingSet` (the scheduler's view of the CIB); the renderers only lay it out. The
+behaviour follows crm_mon's manual and its output on the test vectors.
+
+Terms:
+- collective: a group, clone or bundle.
+- history id: a resource's ID in the CIB's status section. For an anonymous clone instance it has no ":N" suffix.
+- removed: no longer configured; Pacemaker's "orphaned".
 """
 
 from __future__ import annotations
@@ -91,6 +96,7 @@ def current_node(rsc: Resource) -> Node | None:
             or (best_node.unclean and not node.unclean and node.online)
         ):
             best_node = node
+    # the source node of a live migration that is in progress
     if rsc.partial_source is not None and rsc.partial_source in rsc.running_on:
         return rsc.partial_source
     return best_node
@@ -171,6 +177,7 @@ def remarks(rsc: Resource, node: Node | None) -> list[str]:
     labels: list[str] = []
     if node is not None and not node.online and node.unclean:
         labels.append("UNCLEAN")
+    # `lock_node` is the node to which a shutdown lock ties the resource
     if node is not None and rsc.lock_node is not None and node is rsc.lock_node:
         labels.append("LOCKED")
     pending = pending_text(rsc)

@@ -1,8 +1,14 @@
 """Work out from an unpacked CIB where each storage set runs and which of its parts are up. The functions are pure.
 
-A storage set is a RAID set with its volumes. It runs on one controller (a cluster node) at a time, normally its "home"
-node. Clients reach a volume through a volume export (`front`), a promotable resource, or through an NFS share. A state
-that cannot be known, because a lost node is not fenced yet, is never reported as stopped.
+Terms:
+- storage set: a RAID set with its volumes. It runs on one controller at a time, normally its "home" node.
+- controller: a cluster node (not a remote or guest node).
+- volume export: the promotable resource through which clients reach a volume. `volume.front` is its ID.
+- path: a controller that runs an instance of a volume export. The promoted instance is the direct path.
+- share: an NFS share, the other way in which clients reach a volume.
+- lost: offline and not fenced yet.
+
+A state that cannot be known because a node is lost is never reported as stopped.
 """
 
 from __future__ import annotations
@@ -168,6 +174,7 @@ def _is_lost(node: Node) -> bool:
 
 def _may_run(ws: WorkingSet, rsc: Resource | None) -> bool:
     """Return whether a resource may still be running on a lost controller."""
+    # `unseen` means that the status section has no entry for the node, so anything may be running there
     return rsc is not None and any(
         _is_lost(node) and (node.unseen or node in rsc.running_on) for node in controllers(ws)
     )

@@ -1,4 +1,8 @@
-"""Render the cluster status as text, in the layout of Pacemaker 3's crm_mon."""
+"""Render the cluster status as text, in the layout of Pacemaker 3's crm_mon.
+
+Banners are quorate's addition: warning lines that begin with "!!" and come before all sections. `fence_level` is the
+level of --fence-history: 0 shows none, 1 failed and pending fencing, 2 also successful fencing, and 3 everything.
+"""
 
 from __future__ import annotations
 
@@ -124,6 +128,7 @@ def _write_summary(status: ClusterStatus, lines: ListWriter) -> None:
             f"configured{_format_inactive_counts(summary.disabled_count, summary.blocked_count)}"
         )
     if options.has_section("stack") and status.reply is not None:
+        # a promise is a node's commitment to self-fence
         for sentence in summarize_promises(status.reply.promises):
             lines.add_item(f"Self-fencing: {in_words(sentence)}")
     if options.has_section("options"):

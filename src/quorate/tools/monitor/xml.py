@@ -67,8 +67,8 @@ def add_status_sections(root: Element, status: ClusterStatus) -> None:
         _add_tickets(root, status)
     if options.has_section("bans"):
         _add_bans(root, status)
-    # Banners are XML comments because the schema has no element for them. They come last because agents pass the output
-    # to printf, which stops at a stray "%".
+    # `top_lines` are quorate's banners, the warnings at the top of the status. They are XML comments because the schema
+    # has no element for them. They come last because agents pass the output to printf, which stops at a stray "%".
     for banner in status.top_lines:
         root.append(etree.Comment(f" {banner.replace('--', '- -')} "))
 

@@ -1,10 +1,12 @@
 """Dispatch the Pacemaker-compatible commands by name. `execute(call)` runs one and turns its errors into an exit code.
 
-A command is a module in this package that has `main(call) -> int` and is listed in `invocation.COMMANDS`. Modules are
-imported on first use; `tools/preloaded` imports the most frequently used ones in advance. The crm shell and the reports
-also run commands. They are in a lower layer than this package, so `execute` is passed to them.
+A command is a module in this package that has `main(call) -> int` and is listed in `invocation.COMMANDS`. `call` is an
+`Invocation`: the command's name, arguments, environment and streams. Modules are imported on first use;
+`tools/preloaded` imports the most frequently used ones in advance. The crm shell and the reports also run commands.
+They are in a lower layer than this package, so `execute` is passed to them.
 
-The predicates here tell the tool server, the resident process that runs commands for clients, where a call has to run.
+The tool server is the resident process that runs commands for clients. It uses the predicates in this module to decide
+where a call has to run.
 """
 
 from __future__ import annotations

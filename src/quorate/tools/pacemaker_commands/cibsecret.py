@@ -125,6 +125,7 @@ class _SecretParameter:
             self.call, peer_requests.ReadSecret(resource=self.resource, parameter=self.parameter), (node,)
         ).answers[node]
         if answer.problem:
+            # ALTERED means that the stored value is corrupt
             raise CommandFailed(Exit.DIGEST if answer.reason == ALTERED else Exit.NOSUCH, answer.problem)
         return decode_msgpack(answer.data, str)
 
@@ -136,6 +137,7 @@ class _SecretParameter:
         return _replicate(self.call, [secret])
 
     def set(self, value: str) -> int:
+        # `MARK` is the placeholder `lrm://`
         cib_value = self._cib_value() if self.backend is not None else MARK
         if cib_value not in (None, MARK, value):
             raise CommandFailed(

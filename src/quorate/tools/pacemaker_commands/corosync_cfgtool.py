@@ -1,6 +1,7 @@
-"""Emulate `corosync-cfgtool -s`, `-n` and `-a` for quorate's embedded engine, in the output format of Corosync 3.1.7.
+"""Emulate `corosync-cfgtool -s`, `-n` and `-a` in the output format of Corosync 3.1.7.
 
-If the cluster uses Corosync, the real command runs instead; see `group_facts`.
+The emulation is for clusters that use the embedded engine, quorate's own membership and messaging layer. If the cluster
+uses Corosync, the real command runs instead. `group_facts` makes that choice and supplies the data.
 """
 
 from __future__ import annotations
@@ -75,6 +76,7 @@ def format_links(facts: GroupFacts, brief: bool) -> str:
                 continue
             is_local = node.name == facts.settings.node
             is_up = facts.is_connected(node.name, link.name)
+            # Corosync's brief format: "n" for the local node, "3" for connected, "1" for disconnected
             status_chars += "n" if is_local else "3" if is_up else "1"
             rows.append(
                 f"\t\tnodeid: {node.id:>10}:\t{'localhost' if is_local else 'connected' if is_up else 'disconnected'}"

@@ -1,6 +1,7 @@
-"""Emulate `corosync-quorumtool` for quorate's embedded engine, in the output format of Corosync 3.1.7.
+"""Emulate `corosync-quorumtool` in the output format of Corosync 3.1.7.
 
-If the cluster uses Corosync, the real command runs instead; see `group_facts`.
+The emulation is for clusters that use the embedded engine, quorate's own membership and messaging layer. If the cluster
+uses Corosync, the real command runs instead. `group_facts` makes that choice and supplies the data.
 """
 
 from __future__ import annotations
@@ -74,6 +75,7 @@ def main(call: Invocation) -> int:
 
 def format_status(facts: GroupFacts, date: str, hexadecimal: bool) -> str:
     reply = facts.status
+    # the ID of the current membership, which is shown as Corosync's ring ID
     counter, coordinator, _ = reply.view
     flags = [
         name

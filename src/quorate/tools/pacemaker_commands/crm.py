@@ -17,7 +17,10 @@ def main(call: Invocation) -> int:
 
 
 def needs_caller(args: list[str]) -> bool:
-    """Return whether a call must run in the caller's own process, because it is interactive, prompts or waits."""
+    """Return whether a call must run in the caller's own process, because it is interactive, prompts or waits.
+
+    Other calls can run in the tool server, the resident process that runs commands for clients.
+    """
     try:
         command_line = shell.parse_command_line(args)
     except shell.UsageError:

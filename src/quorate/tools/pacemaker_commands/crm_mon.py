@@ -265,7 +265,7 @@ def _fetch_status(call: Invocation, display_options: DisplayOptions) -> ClusterS
     with closing(open_backend(call)) as backend:
         if not backend.live:
             return build_status(backend.cib().root, call.now(), options=display_options)
-        reply = backend.status()
+        reply = backend.status()  # the status from the manager, the node's cluster daemon
         try:
             root = parse_fragment(reply.cib or b"")
         except CibError as error:
@@ -341,6 +341,7 @@ def _interval_ms(parsed: ParsedArgs) -> int:
 
 def _replace_file(path: str, text: str) -> None:
     """Replace a file atomically, so that a reader never sees a partial page."""
+    # `is_masked`: the umask applies to the mode
     atomic_file.write(Path(path), text.encode(errors="surrogateescape"), 0o666, durable=False, is_masked=True)
 
 

@@ -74,6 +74,7 @@ def assemble_report(
         "              and its recording: `quorate replay REPORT --at TIME` shows what it knew at a moment\n\n"
         f"{format_masked_summary(files_by_node)}\nValues whose names suggest a password, a pass phrase, a key or a "
         "token are replaced by ******. "
+        # the recording is the node's record of events, which `quorate replay` reads
         "Still, review the report before you send it.\n"
     ).encode()
     return files

@@ -53,10 +53,11 @@ _OPERATIONS_WITHOUT_RESOURCE = frozenset(
         "validate",
     }
 )
-_OPERATIONS_WITH_OVERRIDES = frozenset({"digests", *TASKS})  # operations that accept NAME=VALUE arguments
+# The operations that accept NAME=VALUE arguments. `TASKS` holds those that run an agent action by hand.
+_OPERATIONS_WITH_OVERRIDES = frozenset({"digests", *TASKS})
 _AGENT_OPTIONS = ("class", "provider", "agent")  # options that describe a resource on the command line
 DEFAULT_TIMEOUT_MS = 3_600_000
-# Option spellings from old articles, which current Pacemaker rejects. They work here, with a note that gives the
+# Option spellings that old articles use and that current Pacemaker rejects. They work here, with a note that gives the
 # current spelling.
 _OLD_SPELLINGS = {
     "--un-move": "--clear",
@@ -236,7 +237,9 @@ def _restart(context: OperationContext) -> int:
         return _restart_on_node(context, ws, rsc.top, context.node)
     name = rsc.id if rsc.parent is None or not rsc.history_id else rsc.history_id
     changes = parameters.set_meta_temporarily(context.backend, name, "target-role", "Stopped")
-    if not changes:  # perhaps another restart set it; restoring it after that restart would leave it Stopped
+    # The role was already Stopped, perhaps because another restart is in progress. Restoring that value after the other
+    # restart has ended would leave the resource stopped.
+    if not changes:
         message = f"{name} is being stopped by somebody else (target-role=Stopped); nothing was changed, try again when that is done"
         raise CommandFailed(Exit.UNSAFE, message)
     if "quiet" not in context.parsed and not context.output.is_xml:
@@ -270,6 +273,9 @@ def _restart_on_node(context: OperationContext, ws: WorkingSet, clone: Resource,
 
 
 def _wait_until(context: OperationContext, is_reached: Callable[[WorkingSet, bool], bool], goal: str) -> None:
+    """Wait until `is_reached(working_set, is_cluster_idle)` is true. On a timeout, fail with a message that names
+    `goal`.
+    """
     if not resources.wait_for(context.backend, is_reached, _timeout_ms(context), context.call.now):
         message = f"{context.resource_id} has not {goal}; `quorate explain {context.resource_id}` and crm_mon say more"
         raise CommandFailed(Exit.TIMEOUT, message)

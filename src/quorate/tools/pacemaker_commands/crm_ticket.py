@@ -207,8 +207,10 @@ def _get_attr_or_cleanup(
 
 
 class TicketUpdate(msgspec.Struct):
-    """All the changes that one call requests. booth grants a ticket and records its owner, term and expiry in a single
-    call.
+    """All the changes that one call requests.
+
+    One call can request several: booth, the ticket manager, grants a ticket and records its owner, term and expiry in a
+    single call.
     """
 
     values: dict[str, str] = msgspec.field(default_factory=dict)

@@ -106,6 +106,7 @@ def _print_controller_state(parsed: ParsedArgs, output: Output, backend: Backend
     member = next((n for n in status.nodes if n.name == node), None)
     if member is None:
         raise CommandFailed(Exit.NOSUCH, f"Node '{node}' is not known to the cluster")
+    # the node is down, or its manager (the cluster daemon) is not a member
     if not member.in_view or not member.manager:
         raise CommandFailed(Exit.DISCONNECT, f"Controller on {node} does not answer: the node is not a member")
     if node == status.node:

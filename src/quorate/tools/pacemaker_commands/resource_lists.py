@@ -69,7 +69,7 @@ _CTS_FLAG_BITS = (
     ("removed", 0x01), ("managed", 0x02), ("blocked", 0x04), ("notify", 0x10), ("is_fencing_device", 0x40),
     ("failed", 0x10000), ("maintenance", 0x4000000),
 )  # fmt: skip
-_CTS_CONSTANT_BITS = 0x48100
+_CTS_CONSTANT_BITS = 0x48100  # bits that are set for every resource
 _CTS_REQUIRES_BITS = {Requires.QUORUM: 0x10000000, Requires.FENCING: 0x20000000, Requires.UNFENCING: 0x40000000}
 
 
@@ -95,6 +95,7 @@ def _print_cts_resource(output: Output, rsc: Resource) -> None:
         flags |= 0x80
     if rsc.is_remote_connection:
         flags |= 0x4000 if is_bundle_connection(rsc) else 0x800000
+    # `fillers` are the resources inside this one, so this tests whether it is a container
     if rsc.fillers or (rsc.parent is not None and any(rsc is replica.container for replica in replicas_of(rsc.parent))):
         flags |= 0x8000000
     if rsc.unique or rsc.enclosing_clone is None and rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
@@ -370,6 +371,8 @@ def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
     selected_resources = [resources.require(ws, name)] if name else list(ws.resources)
+    # The resources that the scheduler refuses to start because two nodes with neither fencing nor an arbiter (a quorum
+    # tie-breaker) would both run them. `ws.undefended` is set for such a cluster.
     refused_ids = refused_resources(ws.cib, int(ws.now)) if ws.undefended else ()
     parent = output.add_element("reason") if output.is_xml else None
     container = etree.SubElement(parent, "resources") if parent is not None and not name else parent
@@ -394,6 +397,7 @@ def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int
         if rsc.top_with_bundle.id in refused_ids and not is_running:
             output.print_line(
                 f"Cluster does not start '{rsc.id}': two nodes without fencing and without an arbiter would both run it "
+                # OPTION is the cluster option that controls this refusal
                 f"({OPTION}={REFUSED}; `quorate explain {rsc.id}` gives details)"
             )
     return 0

@@ -287,8 +287,8 @@ class OperationContext(msgspec.Struct, kw_only=True):
         return resources.load_working_set(self.backend, self.call.now())
 
     def load_with_state(self) -> WorkingSet:
-        """Return the working set for an operation that depends on where resources run. Fail if the user may not see
-        that.
+        """Return the working set for an operation that depends on where resources run. Fail if the user is not allowed
+        to see where they run.
         """
         return resources.require_state(self.backend, self.load_working_set())
 
@@ -308,8 +308,8 @@ class OperationContext(msgspec.Struct, kw_only=True):
 
 
 def _load_narrowed(backend: Backend, name: str, now: int) -> WorkingSet:
-    """Return a working set in which the resource `name` looks as it does in the full one. For an unknown id, return the
-    full one.
+    """Return a reduced working set in which the resource `name` looks as it does in the full working set. If `name` is
+    unknown, return the full working set.
     """
     root = backend.cib().root
     narrow_cib(root, name)

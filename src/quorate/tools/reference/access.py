@@ -2,6 +2,11 @@
 the limits.
 
 `make docs` writes each table between its two marker comments. A test checks that the tables are up to date.
+
+Terms:
+- listener: one socket on which quorate listens. `MANAGER` is the socket of the node's cluster daemon.
+- restricted member: a member of the group haclient while ACLs are on. The column titles call ACLs "lists".
+- share: how far a restricted member may use a request.
 """
 
 from __future__ import annotations
@@ -34,6 +39,7 @@ def format_other_sockets() -> str:
 
 def format_limits() -> str:
     rows = (
+        # each limit has three values: for root, for each other user, and for all other users together
         (listener.title, limit_name, *(f"{count:,}" for count in (limit.root, limit.each, limit.others)))
         for listener in LISTENERS
         for limit_name, limit in listener.limits.items()

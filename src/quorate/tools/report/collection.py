@@ -161,6 +161,7 @@ def _query_cib(node: _LocalNode, execute: Execute) -> str:
 
 def _format_changes(node: _LocalNode, request: peer_requests.Collect) -> str:
     """Return the configuration changes in the requested period, with their authors."""
+    # `book` is the module that reads the configuration history
     from quorate.tools.history import reader as book
     from quorate.tools.history import text
 

@@ -66,6 +66,7 @@ class PlaceholderMasker(SecretMasker):
         return self._mask_value(name, value)
 
     def _mask_value(self, name: str, value: str) -> str:
+        # keep a value that is empty, already masked, or the marker (`MARK`) of a secret stored outside the CIB
         if not value or value in self._issued_placeholders or value.startswith((MARK, HIDDEN)):
             return value
         if value not in self._placeholders:
@@ -89,9 +90,12 @@ class PlaceholderMasker(SecretMasker):
     def _mask_element(self, element: etree._Element) -> None:
         """Mask the secrets in one element.
 
-        Nodes compare the cluster-wide settings with each other, so in these only the arbiters' commands and URLs, which
-        may contain a password, are masked. In a CIB patch, the name of a changed nvpair is not in the `change-attr`
-        element but in the `change-result` next to it.
+        The nvpair named `SETTINGS_SET_ID` holds the cluster-wide settings as JSON. Nodes compare these settings with
+        each other, so only the commands and URLs of the arbiters (quorum tie-breakers) are masked there. Those may
+        contain a password.
+
+        In a CIB patch, the name of a changed nvpair is not in the `change-attr` element but in the `change-result` next
+        to it.
         """
         if element.get("name") == SETTINGS_SET_ID:
             self._mask_settings(element)
@@ -132,6 +136,7 @@ def masked_recordings(
     A recording that cannot be included is replaced by a note that says why.
     """
     bytes_left, events_left = RECORDINGS_BYTES_MAX, EVENTS_MAX
+    # `opening` is the recording's header, which holds its start time and its checkpoint
     for path, data, opening in _recordings_in_period(state_dir / DIRECTORY, since, until):
         name = f"{DIRECTORY}/{path.name}"
         if events_left <= 0:
@@ -191,10 +196,10 @@ def _mask_recording(data: bytes, opening: RecordingHeader, masker: PlaceholderMa
 
 
 def _decode_events(data: bytes) -> tuple[list[RecordedEvent], bytes]:
-    """Decode a recording's events up to the first corrupt frame.
+    """Decode a recording's events up to the first corrupt frame, and return them with a trailer.
 
-    Also return a trailer for the masked copy. It is itself corrupt if the original was, so that the reader still
-    notices the corruption.
+    The trailer is appended to the masked copy. It is empty for an intact recording. For a corrupt recording it consists
+    of invalid bytes, so that a reader of the copy still notices the corruption.
     """
     events: list[RecordedEvent] = []
     try:

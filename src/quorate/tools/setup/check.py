@@ -1,7 +1,16 @@
 """Checks whether this machine fits quorate.toml, for `quorate check` and at the start of a node.
 
-It covers file permissions, accounts, the key, links, directories, the watchdog, arbiters (third parties that help to
-decide quorum) and the web console. Every problem says where it is and how to fix it.
+It covers file permissions, accounts, the key, heartbeat links, directories, the watchdog, arbiters (third parties that
+help to decide quorum) and the web console.
+
+Each check yields a `MachineProblem` with these fields:
+- `fatal`: the node cannot run.
+- `place`: where the problem is.
+- `said`: the problem and its remedy, as a localizable message (`Said`). `say(code, ...)` builds such a message from the
+  message catalog.
+- `lines`: the commands that fix the problem.
+- `is_refused`: this user was not permitted to make the check.
+- `code`: the problem's code in `quorate doctor`.
 """
 
 from __future__ import annotations
@@ -96,6 +105,7 @@ def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
     """
     required_accounts = {accounts.GROUP, accounts.ADMINISTRATOR}
     required_accounts |= {CONSOLE} if settings.console.is_enabled else set()
+    # the account of the process that receives answers to alerts
     required_accounts |= {ANSWERS} if settings.alerts.listen else set()
     required_accounts |= {ETCD} if settings.store.listen else set()
     if names := tuple(account.name for account in accounts.missing_accounts() if account.name in required_accounts):
@@ -154,6 +164,7 @@ def _examine_key(settings: Settings) -> Iterator[MachineProblem]:
         yield MachineProblem(fatal=True, place=error.place, said=error.problem, is_refused=is_refused)
         return
     if len(keys) > 1:
+        # A second key means that a key rotation is unfinished. A key's epoch is a number that grows with each new key.
         problem = say("machine.key-changes", older=keys[1].epoch, newer=keys[0].epoch)
         yield MachineProblem(fatal=False, place=settings.key_file, said=with_remedy(problem, say("machine.finish-key")))
 
@@ -172,6 +183,7 @@ def relax_for_startup(settings: Settings, problems: Iterable[MachineProblem]) ->
     """
     all_problems = list(problems)
     link_locations = {_link_location(settings, link) for link in settings.my_links}
+    # "heartbeat" is quorate's own membership engine; the other engine is Corosync
     if settings.engine != "heartbeat" or all(
         any(problem.fatal and problem.place == location for problem in all_problems) for location in link_locations
     ):
@@ -290,7 +302,7 @@ def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
             problem = with_remedy(say("machine.directory-refused", path=str(existing_ancestor)), say("machine.be-root"))
             yield MachineProblem(fatal=True, place=location, said=problem, is_refused=True)
         else:
-            # root executes the program `keeper` from the run directory
+            # root executes a program from the run directory: `keeper.py`, the wrapper that runs resource agent actions
             for path in _path_and_ancestors(Path(name).absolute()):
                 if writers := other_writers(path):
                     problem = say("machine.state-open", path=str(path), who=writers)
@@ -389,6 +401,7 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
 
     The test runs in a subprocess, because only the daemon's package knows how to contact an arbiter.
     """
+    # an arbiter that can only postpone the actions against a lost node is not tested
     arbiters = [arbiter for arbiter in settings.arbiters if arbiter.nature is not Nature.POSTPONE]
     if not arbiters:
         return {}

@@ -1,6 +1,9 @@
 """Corosync's configuration file and key, for clusters that use Corosync as their membership and messaging engine.
 
 `quorate init` writes them with `write_corosync_files`, and `quorate check` validates them with `examine`.
+
+In a `MachineProblem`, `said` is the localizable message with its remedy, and `lines` are the commands that fix the
+problem. `is_refused` means that this user was not permitted to make the check.
 """
 
 from __future__ import annotations

@@ -52,11 +52,14 @@ def unknown_name_warning(text: str, hint: str) -> ConfigFinding:
 _CLUSTER_SUPPLIED_PARAMETERS = frozenset({"action", "plug", "port", "nodename", "uuid"})
 _ALWAYS_ALLOWED_PARAMETERS = frozenset({"trace_ra", "trace_file", "trace_dir", "trace_log"})
 _ACTIONS_CHECKED = ("start", "stop")
-# a typo in one of these would go unnoticed
+# Options of an operation. A typo in one of these names would go unnoticed, because it becomes a parameter for the
+# agent.
 _OPERATION_TIMES = ("interval", "timeout", "start-delay", "on-fail")
 _STANDARD_ACTIONS = frozenset(
     {"reload", "reload-agent", "status", "validate-all", "meta-data"}
-)  # pcs writes these if the agent once had them
+    # An operation with one of these names gets only a warning if the agent lacks it, because pcs writes it if the agent
+    # once had it.
+)
 _OPERATION_NAMES = frozenset({"monitor", "start", "stop", "promote", "demote", "notify", "migrate_to", "migrate_from"})
 
 

@@ -139,6 +139,7 @@ def responsible_id(element: Element) -> str:
 
 
 def _schema_remark(cib: Cib, report: Diagnostic) -> ConfigFinding:
+    """Convert a schema validation error to a finding, attributed to the input line that caused it if that is known."""
     element = cib.find_id(report.place.id) if report.place is not None and report.place.id is not None else None
     if element is None:
         return error_finding(str(report))
@@ -238,6 +239,8 @@ def _check_fence_device_exists(cib: Cib, now: float) -> Iterator[ConfigFinding]:
 
 def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFinding]:
     from quorate.core.scheduler import refused_resources
+
+    # the cluster option, and its value, with which an operator accepts the risk of a split brain
     from quorate.core.scheduler.constraints.defence import ACCEPTED, OPTION
 
     names = refused_resources(cib.root, int(now))
@@ -345,6 +348,7 @@ def _check_object(
     default_op_timeout: str | None,
 ) -> Iterator[ConfigFinding]:
     if obj.keyword in ("primitive", "rsc_template", "alert"):
+        # the nvpairs whose value is the mask that `show` prints for a secret
         for pair in obscured_pairs(obj.element):
             yield warning_finding(
                 f"{obj.id}: {pair.get('name')} is {HIDDEN_VALUE}, as `show` writes a secret; give the value itself"
@@ -400,6 +404,7 @@ def _check_option_names(obj: ConfigObject, known_names: set[str]) -> Iterator[Co
         if name is None or name in known_names:
             continue
         explanation = no_effect_reason(name) if obj.keyword == "property" else None
+        # NEW_LOCATIONS maps a deprecated option to (section, name) of its replacement
         if (new_location := NEW_LOCATIONS.get(name.replace("_", "-"))) is not None and explanation is not None:
             yield warning_finding(
                 f"{obj.id}: {name} is deprecated and applies only until `crm configure upgrade`; set {new_location[1]} in {new_location[0]}"

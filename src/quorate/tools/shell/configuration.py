@@ -103,7 +103,7 @@ class StagedCib:
 
     @property
     def cib(self) -> Cib:
-        """The CIB with the staged changes. Code that modifies it directly must call its `touch` method."""
+        """The CIB with the staged changes. Code that modifies it directly must call its `invalidate_caches` method."""
         if self._working is None:
             self._working = self.original.copy()
         return self._working
@@ -162,6 +162,8 @@ class StagedCib:
         self._in_transaction = True
         try:
             yield
+            # A user may have kept the masks that `show` prints for secrets. Put the real values back, and refuse a URL
+            # that still has a mask.
             restore_secrets(self.configuration, self.original)
             refuse_masked_urls(self.configuration, self.original)
         except BaseException:
@@ -297,8 +299,9 @@ class StagedCib:
         )
 
     def new_findings(self) -> list[ConfigFinding]:
-        """Return the findings, without the notes that already applied before the changes. `verify` repeats those; a
-        commit does not.
+        """Return the findings, without the notes that already applied before the changes.
+
+        A commit prints these. The `verify` command prints all findings, including the old notes.
         """
         all_findings = self.findings()
         if not any(finding.is_note for finding in all_findings):
@@ -319,9 +322,10 @@ class StagedCib:
     def commit(self, *, replace_all: bool = False, forced: bool = False) -> None:
         """Send the staged changes to the cluster.
 
-        Raises CommandFailed if the cluster refuses them, or if another client has changed the same elements. In the
-        interactive shell, where the user may have been viewing a stale configuration for a long time, and with
-        `replace_all`, any concurrent change is a conflict unless `forced` is set.
+        Raises CommandFailed if the cluster refuses them, or if another client has changed the same elements.
+
+        In two cases, any concurrent change is a conflict unless `forced` is set. One is `replace_all`. The other is the
+        interactive shell, where the user may have been viewing a stale configuration for a long time.
         """
         backend = self._session.backend
         for attempt in range(COMMIT_ATTEMPTS):

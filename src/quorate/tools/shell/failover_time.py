@@ -1,9 +1,13 @@
-"""How the shell commands `erase` and `load` treat the cluster option `failover-time=auto`, which a new cluster has even
-though no one set it.
+"""How the shell commands `erase` and `load` treat the cluster option `failover-time=auto`.
 
-A hand-written file does not mention the option, so the option is kept. A file that was saved from a cluster without the
-option is a backup of a cluster that gave its nodes enough time for a clean stop. Restoring it must not introduce new
-resets, so the option is removed.
+The option controls how long a failover takes without a fence device. With `auto`, the failover is quick, and the
+watchdog may reset a node before its services have stopped. With `clean-stop`, or without the option, services get the
+time for a clean stop. A new cluster has `auto` even though no one set it.
+
+`erase` keeps the option. For a loaded file that does not mention the option, there are two cases:
+- The file was written by hand. The option is kept.
+- The file was saved from a cluster, so it is a backup of a cluster that allowed a clean stop. Restoring it must not
+  introduce watchdog resets, so the option is removed. Only `load update` keeps it, and prints a note.
 """
 
 from __future__ import annotations

@@ -1,11 +1,14 @@
 """Insert objects into a configuration, replace them, or merge them with existing ones.
 
+An object is a CIB element that one statement of the crm language defines, such as a primitive or a constraint. A
+container is a group, clone or bundle.
+
 A script may have many thousands of lines, so the time per line must not grow with the size of the configuration. Ids
 and references are therefore looked up in the CIB's indexes (`Cib.ids`, `Cib.references`), which this module keeps up to
 date.
 
-As in `structure`, functions return notes for the user about anything else that they changed. As in crmsh, a resource
-that joins a new group or clone passes its constraints on to that container.
+Functions return notes, which tell the user about side effects. For example, a resource that joins a new group or clone
+passes its constraints on to that container, as in crmsh.
 """
 
 from __future__ import annotations

@@ -88,6 +88,7 @@ def state_of(session: Session) -> str:
         return "bad"
     if not status.quorate:
         return "bad"
+    # a node is online if it is up and its cluster daemon (the manager) is a member
     return "good" if all(node.in_view and node.manager for node in status.nodes) else "warn"
 
 

@@ -65,10 +65,10 @@ def _with_masked_urls(root: Element) -> list[Element]:
 
 
 def _restore_recipients(recipient: Element, original: Cib) -> None:
-    """Restore the URLs of those recipients of an alert that have the same masked URL as `recipient`.
+    """Restore the URLs of an alert's recipients that have the same masked URL as `recipient`.
 
-    Recipient ids depend on their order, so the recipients are matched by position, and only if their number is
-    unchanged.
+    Recipient ids depend on the order of the recipients, so they are matched by position instead. Nothing is restored if
+    the number of such recipients has changed.
     """
     alert, masked_url = recipient.getparent(), recipient.get("value") or ""
     original_alert = None if alert is None else original.find_configured(alert.get("id") or "")

@@ -213,8 +213,8 @@ class Session:
     ) -> tuple[int, str, str]:
         """Run a cluster command like `run_command`, and return its exit code, standard output and standard error.
 
-        With `on_base_cib`, it gets the session's original environment, and so the cluster or file behind the shadow
-        CIB. `CIB_shadow` still names the shadow CIB in use.
+        With `on_base_cib`, the command gets the session's original environment. It can therefore reach the cluster or
+        file that the shadow CIB was copied from. `CIB_shadow` still names the shadow CIB in use.
         """
         out, err = io.StringIO(), io.StringIO()
         call = self.call.for_command(name, list(args), out=out, err=err)

@@ -1,10 +1,14 @@
 """Find, delete, rename and regroup configuration objects, and keep containers, constraints and tags consistent.
 
-The functions change a `<configuration>` element in place. They return notes for the user about anything else that they
-changed ("modified location:l from a to g", "hanging order:o deleted").
+An object is a CIB element that one statement of the crm language defines. A container is a group, clone or bundle.
 
-As in crmsh, the constraints of a dissolved container pass to its first member, and constraints and the users of a
-template are deleted with the object that they refer to. Adding objects is done in `insertion`.
+The functions change a `<configuration>` element in place. They return notes that tell the user about side effects
+("modified location:l from a to g", "hanging order:o deleted").
+
+Two rules follow crmsh. When a container is deleted, its constraints pass to its first member. When another object is
+deleted, so are the constraints that refer to it and, for a template, the primitives that use it.
+
+Adding objects is done in `insertion`.
 """
 
 from __future__ import annotations
@@ -276,7 +280,7 @@ def _own_descendants(element: Element) -> Iterator[Element]:
 def _rename_move_constraints(configuration: Element, old_id: str, new_id: str) -> None:
     """Rename the `cli-prefer-` and `cli-ban-` constraints of a renamed resource.
 
-    `crm resource move`, `ban_prefix` and `clear` find these constraints by ids that are derived from the resource's id.
+    `crm resource move`, `ban` and `clear` find these constraints by ids that are derived from the resource's id.
     """
     used_ids = kinds.taken_ids(configuration)
     for constraint in constraints(configuration):

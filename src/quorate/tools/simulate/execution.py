@@ -166,7 +166,7 @@ class Execution:
         return succeeded
 
     def _node_state(self, name: str) -> etree._Element:
-        """Return the node's `format_node_state` element. If there is none, create one, which shows a cluster node as online."""
+        """Return the node's `node_state` element. If there is none, create one, which shows a cluster node as online."""
         node = self.ws.node_by_name.get(name)
         for element in self.status.iterfind("node_state"):
             if element.get("uname") == name or node is not None and element.get("id") == node.id:
@@ -212,7 +212,8 @@ class Execution:
         state = self._node_state(node)
         element = self._lrm_resource(state, action)
         name = str(element.get("id"))
-        # recorded as what it proves: the resource runs with its current parameters
+        # A successful reload proves that the resource runs with its current parameters, so it is recorded as a start. A
+        # failed one is recorded as a monitor.
         if task in ("reload", "reload-agent"):
             task = "start" if succeeded else "monitor"
         if interval or task in ("migrate_to", "migrate_from"):

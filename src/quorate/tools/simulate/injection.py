@@ -139,7 +139,7 @@ def _configure_node(root: etree._Element, identifier: str, name: str) -> None:
 
 
 def _node_state(root: etree._Element, name: str) -> etree._Element | None:
-    """Return the node's `format_node_state` element, creating it for a configured node. Return None for an unknown node."""
+    """Return the node's `node_state` element, creating it for a configured node. Return None for an unknown node."""
     status = _status_section(root)
     for element in status.iterfind("node_state"):
         if element.get("uname") == name:

@@ -166,6 +166,7 @@ def _add_primitive_lines(rsc: Resource, changes: list[SummaryLine]) -> None:
         return
     is_moving = current_node is not None and next_node is not None and current_node is not next_node
     start = _find_action(rsc, next_node, "start") if next_node is not None else _find_action(rsc, None, "start")
+    # with multiple-active=stop_unexpected, the stop is on a node other than the assigned one
     if start is None or not start.flags & RUNNABLE or rsc.stop_unexpected:
         stop = _find_action(rsc, None, "stop")
     else:
@@ -262,6 +263,7 @@ def format_full_dot(ws: WorkingSet) -> str:
         return f'"{_escape_label(f"{action.key} {node}")}"'
 
     for action in ws.actions:
+        # ADDED marks the actions that were added to the transition graph
         in_transition = bool(action.flags & ADDED)
         style, color = ("bold", "green") if in_transition else ("dashed", "red" if not action.optional else "blue")
         rows.append(

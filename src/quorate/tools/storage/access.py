@@ -131,6 +131,7 @@ def set_chap_credentials(call: Invocation, state: SetState, user: str, *, dry_ru
     def stage_change(staged: StagedCib) -> None:
         for export in exports:
             stage_parameter(staged, export, "user", user)
+            # `MARK` is the placeholder that stands for a secret in the CIB
             stage_parameter(staged, export, "password", MARK if user else "")
 
     def store_password() -> None:
@@ -165,7 +166,7 @@ def _read_password(call: Invocation) -> str:
 def _store_secret(call: Invocation, secret: Secret) -> None:
     """Store a secret on the nodes, and warn about each node that did not get it.
 
-    Raises CommandFailed if no node stored it, or if a node reports it as superseded.
+    Raises CommandFailed if no node stored it, or if a node rejects the change and keeps another value (`SUPERSEDED`).
     """
     outcome = store_secret(call.environ, secret)
     errors_by_node = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
@@ -190,6 +191,7 @@ def copy_password(call: Invocation, staged: StagedCib, source_export: str, targe
     source = staged.cib.find_id(source_export)
     if source is None or literal_parameters(source).get("password") != MARK:
         return
+    # a request to no nodes is enough to learn the local node's name
     node = ask_peers(call.environ, peer_requests.AllSecrets(), ()).node
     answer = ask_peers(
         call.environ, peer_requests.ReadSecret(resource=source_export, parameter="password"), (node,)

@@ -1,8 +1,14 @@
-"""`quorate storage create`: validate a new storage set, stage it as the crm shell stages a change, show it, and commit
-it atomically.
+"""`quorate storage create`: validate a new storage set, show the configuration change, and commit it atomically.
 
-A storage set is a RAID array on disks that two controllers share, with its volumes and exports. Its optional write
-cache is an md journal device.
+The change is staged first, as in the crm shell: it is made on a copy of the CIB.
+
+Terms:
+- storage set: a RAID array (Linux md) on shared disks, with its volumes and exports. The `makeRAID` resource agent runs
+  it.
+- controller: one of the two cluster nodes that share the disks. A set normally runs on its "home" controller.
+- write cache: an optional md journal device. The code calls it `journal`.
+- port: a network interface whose failure moves the set.
+- portal: an address at which iSCSI clients reach a controller.
 """
 
 from __future__ import annotations
@@ -32,11 +38,11 @@ from .devices import Devices
 # size, reservations, contents) is decided by the resource agent: see `validate_with_agent`.
 
 
-# md writes back once a quarter is full, and its cache of 256 stripes must fit in that quarter
+# md starts writing back when a quarter of the journal is full, and md's cache of 256 stripes must fit in that quarter
 JOURNAL_BYTES_MIN = 64 << 20
 JOURNALED_DISKS_MIN = 3  # md supports journals only for RAID 4, 5 and 6
 SECTOR_BYTES = 512  # the sector size that the controllers' iSCSI target reports to clients
-# on a busy controller: the agent runs several programs, each with a third of this timeout
+# Long enough for a busy controller. The agent runs several programs, and gives each a third of this timeout.
 AGENT_TIMEOUT_SECONDS = 120.0
 _EXIT_REASON_PREFIX = "ocf-exit-reason:"
 
@@ -102,6 +108,7 @@ def check_names(storage: Storage, name: str, volumes: Sequence[str], *, is_iscsi
                 Exit.EXISTS,
             )
         for other_set in storage.sets:
+            # `known_as` is the name in a volume's iSCSI targets
             existing_name = next((existing.name for existing in other_set.volumes if existing.known_as == target), None)
             existing_name = existing_name or next(
                 (share.name for share in other_set.shares if share.directory == directory), None
@@ -267,7 +274,7 @@ def format_preparation(request: SetRequest) -> list[str]:
     lines += [
         f"mdadm --create /dev/{name} --level={level} --raid-devices={len(request.disks)} --homehost=any --name={name} {consistency} "
         + " ".join(request.disks),
-        # otherwise udev would activate it late, possibly while the set is stopping
+        # without --setautoactivation n, udev would activate the volume group late, possibly while the set is stopping
         f"vgcreate --setautoactivation n {group} /dev/{name}",
         *(
             f"lvcreate --name {volume.name} {f'--size {volume.size}' if volume.size else '--extents 100%FREE'} {group}"
@@ -288,10 +295,10 @@ def format_preparation(request: SetRequest) -> list[str]:
 
 
 def file_system_commands(name: str, volume: str, fstype: str) -> list[str]:
-    """Return the commands that create a volume's file system, in which all users of the clients may create files.
+    """Return the commands that create a volume's file system, and allow every user on the clients to create files in
+    it.
 
-    The permissions are set here because a client's root is mapped to `nobody` on the server, and so could not grant
-    them.
+    The permissions are set here because a client's root is mapped to `nobody` on the server, and so could not set them.
     """
     device, mount_point = layout.volume_device(name, volume), layout.mount_point(name, volume)
     return [

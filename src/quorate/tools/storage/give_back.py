@@ -1,8 +1,15 @@
-"""`quorate storage give-back`: move storage sets back to their home controller, the node where they normally run.
+"""`quorate storage give-back`: move storage sets back to their home controller.
 
-A storage set is a RAID array with its volumes, and a volume's "front" is the resource that exports it by iSCSI on both
-controllers. The command checks that the move is safe, adds a location constraint that lasts only as long as the
-command, and waits for the set to arrive.
+The command checks that the move is safe, adds a location constraint that lasts only as long as the command, and waits
+for the set to arrive.
+
+Terms:
+- storage set: a RAID array with its volumes.
+- controller: one of the two cluster nodes that share the disks. A set normally runs on its "home" controller.
+- front: the resource that exports a volume by iSCSI on both controllers.
+- path: a controller through which clients reach a volume. The path is direct if the set runs on that controller.
+- share: a volume that is exported by NFS.
+- port: a network interface whose failure moves the set.
 """
 
 from __future__ import annotations
@@ -230,6 +237,7 @@ def _select_sets(ws: WorkingSet, name: str | None) -> list[SetState]:
 def _announce(ws: WorkingSet, state: SetState) -> None:
     """Print where a set will move and how long its clients will wait. Warn if open NFS files could get the node fenced."""
     pause_ms = expected_pause_ms(ws, state)
+    # without the resource that holds the NFS client state, a file system with open files cannot be unmounted
     if any(not share.nfs_state_resource for share in state.storage_set.shares):
         detail = f"if a client has a file open, {state.storage_set.name} cannot leave {state.node}, and {state.node} is fenced"
         click.echo(f"warning: {detail}; `quorate doctor` shows what to add", err=True)
@@ -263,7 +271,7 @@ def _move_home(backend: Backend, state: SetState, wall_clock: Clock) -> None:
 
 
 def _has_arrived(ws: WorkingSet, name: str) -> bool:
-    """Return whether a set runs at home and the optimal path of each of its volumes leads there."""
+    """Return whether a set runs at home, and the direct path of each of its volumes goes through the home controller."""
     state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
     if state is None or state.location is not SetLocation.HOME or state.pending_task:
         return False

@@ -1,12 +1,19 @@
 """Generates the resources and constraints of a storage set as crm shell commands, and edits their parameters.
 
-A storage set is a RAID array on disks that two controllers share, with its volumes and exports. Each controller also
-has a claim (c1, c2): a resource that takes over that controller's disks when it is started on the other node.
+Terms:
+- storage set: a RAID array on shared disks, with its volumes and exports.
+- controller: one of the two cluster nodes that share the disks. A resource normally runs on its "home" controller.
+- claim: a resource (c1, c2) that stands for one controller. Starting it on the other node takes over that controller's
+  disks. It has nothing to do with `quorate claim`.
+- port: a network interface whose failure moves the set.
+- front: the resource that exports a volume by iSCSI.
+- write cache: an md journal device, called `journal` in the code.
 
-Location scores: a working network port outweighs everything (1000 each), then comes stickiness (200), then the home
-controller (100). So a failed port moves the set, and no set fails back by itself. The claims do fail back by
-themselves: only a claim that runs at home can be started elsewhere when its controller dies, and that start takes over
-the dead controller's disks.
+Location scores: a working port outweighs everything (1000 each), then comes stickiness (200), then the home controller
+(100). So a failed port moves the set, and no set fails back by itself.
+
+Claims do fail back by themselves. When a controller dies, its disks are taken over by the start of its claim on the
+other node. That start can only happen if the claim was running at home.
 """
 
 from __future__ import annotations
@@ -22,8 +29,8 @@ from ..shell.configuration import StagedCib
 from .arguments import ExportProtocol, SetRequest, VolumeRequest
 
 PORT_SCORE, STICKINESS, HOME_SCORE = 1000, 200, 100
-# Delay before a port counts as failed if its clients have another path. They switch paths first, and so do not wait for
-# both paths.
+# How long a port may be down before it counts as failed, if its clients have another path. The delay lets the clients
+# switch to that path before the set moves, so that they do not wait for both paths.
 PORT_GRACE_SECONDS = 15
 MONITOR_TIMEOUT_SECONDS = 60  # a monitor that a busy controller delays must not cause a failover
 ACTION_TIMEOUT_SECONDS = 120  # for all other actions: a failed start moves the set, and a failed stop leads to fencing
@@ -50,6 +57,7 @@ def set_definition(
     `nodes` are the two controllers. `serials` holds a globally unique serial number for each iSCSI volume. `fsid` is
     the first free NFS export id.
     """
+    # node -> id of its claim resource; `storage.controllers` holds the claims that exist already
     claims = {node: storage.controllers.get(node) or f"c{number}" for number, node in enumerate(nodes, 1)}
     monitors = {port.interface: port for port in storage.monitored_ports}
     commands = [line for node in nodes if node not in storage.controllers for line in _claim_lines(claims[node], node)]
@@ -155,9 +163,11 @@ def _new_iscsi_export_lines(
 
 
 def strict_names_parameter(*names: str) -> list[str]:
-    """Return `strict_names=true` if any of these parts of an iSCSI target name is not in strict form already.
+    """Return `strict_names=true` if any of these parts of an iSCSI target name is not already in the form that RFC 3722
+    allows.
 
-    This is for new exports only. Existing exports keep the target names that their clients know.
+    The parameter makes the agent convert the parts to that form. It is for new exports only. Existing exports keep the
+    target names that their clients know.
     """
     return [] if all(iscsi_name(name) == name for name in names) else ["strict_names=true"]
 
@@ -256,8 +266,9 @@ def mount_point(name: str, volume: str) -> str:
 
 
 def nfs_clients_line(name: str, directories: Sequence[str], nodes: Sequence[str]) -> ShellCommand:
-    """Return the resource that holds the state of NFS clients. The servers on both controllers use one name, built from
-    the node names.
+    """Return the resource that holds the state of NFS clients.
+
+    The NFS servers on both controllers use the same server name, which is built from the node names.
     """
     server = "-".join(sorted(nodes))[:SERVER_CHARS_MAX]
     return [

@@ -102,8 +102,11 @@ def _stage_rename(staged: StagedCib, old_name: str, new_name: str) -> None:
     if storage_set is None:
         raise refusal_error(f"{old_name} is not in the configuration any more", Exit.NOSUCH)
     stage_parameter(staged, storage_set.resource, "set", new_name)
+    # `former` tells the agent the old name, which is still in the on-disk metadata
     stage_parameter(staged, storage_set.resource, "former", old_name)
     for volume in storage_set.volumes:
+        # The export also keeps its old iSCSI target name in `known_as`. That parameter is removed if it equals the
+        # default name.
         stage_parameter(staged, volume.front, "set", new_name)
         stage_parameter(
             staged, volume.front, "known_as", "" if volume.known_as == f"{new_name}-{volume.name}" else volume.known_as
@@ -146,6 +149,7 @@ def _new_ids(staged: StagedCib, storage_set: StorageSet, new_name: str) -> dict[
         for constraint in structure.constraints(staged.configuration)
         if any(id and structure.refers_to(constraint, id) for id in resource_ids)
     ]
+    # constraints from `crm resource move` and `ban` (MOVE_PREFIX) are left out here
     ids = dict.fromkeys(id for id in (*resource_ids, *constraint_ids) if id and not id.startswith(MOVE_PREFIX))
     return {id: new_id for id in ids if (new_id := _new_id(id, storage_set.name, new_name)) != id}
 

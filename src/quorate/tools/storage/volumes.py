@@ -1,7 +1,9 @@
 """Extends, adds and removes volumes of a running storage set (a RAID array with its volumes and exports).
 
-The functions return the LVM and file system commands to run, or stage the configuration change. The `quorate storage`
-commands call them.
+The functions return the LVM and file system commands to run (as `Step`s), or stage the configuration change. The
+`quorate storage` commands call them.
+
+A controller is one of the two cluster nodes that share the disks. A share is a volume that is exported by NFS.
 """
 
 from __future__ import annotations
@@ -26,7 +28,9 @@ from .layout import stage_parameter
 from .steps import Step
 
 _SIZE = lazy_pattern(r"\+?[1-9]\d{0,11}[MGTP]")
-# The parameters that a new iSCSI export copies from an existing export of the same set.
+# The parameters of the `VolumeFront` agent that a new iSCSI export copies from an existing export of the same set.
+# `hold_limit` is the longest time that a request waits. `client_silence` is the time after which a silent client counts
+# as lost.
 _INHERITED_PARAMETERS = (
     "portals",
     "inner",
@@ -105,7 +109,7 @@ def iscsi_export_definition(
 # pause.
 
 
-# a single step, so nothing stays mounted
+# mounts, changes the mode and unmounts in a single step, so that nothing stays mounted
 _CHMOD_SCRIPT = 'mount "$0" "$1" && chmod 777 "$1"; code=$?; umount "$1"; exit $code'
 
 

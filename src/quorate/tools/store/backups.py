@@ -27,7 +27,7 @@ def create_backup(connection: StoreConnection, wall_time: float) -> tuple[bytes,
     backup.
     """
     state = connection.query_state()
-    reply = connection.ask(requests.Read(b"\0", b"\0"))
+    reply = connection.ask(requests.Read(b"\0", b"\0"))  # as in etcd, this range means all keys
     if not isinstance(reply, requests.ReadResult):
         raise reply_error(reply)
     values = backup.persistent_values(dict(reply.rows))

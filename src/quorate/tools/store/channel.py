@@ -1,10 +1,13 @@
-"""The messages between the guardian of a claim and its caller, which is `quorate claim` or a program that uses
-`quorate.claims`.
+"""The messages between the guardian of a claim and its caller.
 
-A claim is a named lock that at most one node holds. The guardian is a helper process that keeps it while a job runs.
+Terms:
+- claim: a named lock in the two-node key-value store. At most one node holds it.
+- job: the command or `with` block that runs under the claim.
+- guardian: a helper process that keeps the claim while the job runs.
+- caller: `quorate claim`, or a program that uses `quorate.claims`.
+
 The messages are sent in this order:
-
-1. caller: `JobSpec`
+1. caller: `Order`, which describes the job
 2. guardian: `Ready`
 3. caller: `Begin`, and later `BlockLeft` if the job is a `with` block
 4. guardian: `Finished`
@@ -13,7 +16,8 @@ The messages are sent in this order:
 The caller acquires the claim between `Ready` and `Begin`, and releases it between `Finished` and `Dismiss`. If the
 channel closes anywhere after `Ready` without `Dismiss`, the guardian releases the claim as soon as the job is over.
 
-The tags are fixed: after an upgrade, a caller that still runs starts a guardian of the new build.
+The message tags must not change, because a caller that was started before an upgrade starts a guardian of the new
+build.
 """
 
 from __future__ import annotations
@@ -49,7 +53,7 @@ class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="Ready"):
     run the command.
     """
 
-    pid: int
+    pid: int  # the guardian's PID
     main_pid: int
 
 

@@ -84,6 +84,7 @@ class StoreConnection:
                 if envelope.number == self._request_number and not isinstance(
                     answer, requests.Watching | requests.WatchEvents | requests.WatchEnded
                 ):
+                    # too many programs of this node use the store, so it closes the connection
                     if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":
                         self.close()  # the store closes its end too
                     if isinstance(answer, requests.Claimed):

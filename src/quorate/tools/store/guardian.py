@@ -1,10 +1,18 @@
 """The guardian of a claim: a process that outlives its caller, so that the claim is held exactly as long as the job
 runs.
 
-A claim is a named lock in the two-node store, and the job is the command or `with` block that runs under it. The
-guardian renews the claim and has the job killed if the node loses it. It also releases the claim whenever the caller
-cannot: the caller was killed, got no reply from the store, or returned while processes of the job were still running.
-`guarding` starts the guardian, and `channel` defines the protocol.
+Terms:
+- claim: a named lock in the two-node key-value store (the "store").
+- job: the command or `with` block that runs under the claim. The `Order` message (`job_spec`) describes it.
+- caller: the process that started the guardian, such as `quorate claim`.
+- holder: a unique token that distinguishes this use of the claim from others on the same node.
+- `keep_until`: the time until which the claim stays held even if the job ends earlier.
+
+The guardian renews the claim and has the job killed if the node loses it. It also releases the claim whenever the
+caller cannot: the caller was killed, got no reply from the store, or returned while processes of the job were still
+running.
+
+`guarding` starts the guardian, and `channel` defines the messages between it and the caller.
 """
 
 from __future__ import annotations
@@ -27,9 +35,11 @@ from .jobs import BlockJob, CommandJob
 from .releasing import release_with_retries
 
 POLL_SECONDS = 1.0
-# After this long without a reply, the node is assumed to have left. Another node may get the claim after 15 s.
+# After this long without a reply from the store, this node is assumed to have left the cluster. Another node may get
+# the claim after 15 s.
 STORE_SILENCE_SECONDS = 5.0
-GRACE_SECONDS = 0.3  # for processes that exit together with the main process
+# how long to wait, after the job's main process has exited, for its other processes to exit too
+GRACE_SECONDS = 0.3
 GRACE_POLL_SECONDS = 0.02
 _IGNORED_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 
@@ -44,6 +54,7 @@ class Guardian:
     ) -> None:
         self._channel, self._job_spec, self._job, self._connection = channel, job_spec, job, connection
         self._confirmed_at = 0.0  # when the store last answered a renewal
+        # SIGTERM arrived or the caller is waiting, so retries of the release are cut short
         self._is_terminated = False
         self._is_store_disabled = False
 
@@ -55,8 +66,8 @@ class Guardian:
         if not isinstance(message, Begin):
             self._job.cancel()
             if not isinstance(message, Dismiss):
-                # Release twice: the caller's last request uses another connection, so the store may read it after the
-                # first release.
+                # The caller died, and its last request for the claim may still be in flight on another connection. The
+                # store may read that request after the first release, so release twice.
                 self._release()
                 self._release()
         elif start_errno := self._job.start():
@@ -77,6 +88,8 @@ class Guardian:
         poller.register(self._channel, select.POLLIN)
         self._confirmed_at = holding.now()
         poll_at = self._confirmed_at + POLL_SECONDS
+        # Flags: the main process or the block has ended; the claim was lost; the job was killed because the store is
+        # disabled; `Finished` was sent.
         has_ended = is_lost = is_stopped = is_reported = False
         while self._job.is_running():
             if self._job.has_ended and not has_ended:
@@ -101,13 +114,18 @@ class Guardian:
             if self._channel.fileno() in readable_fds:
                 if receive(self._channel) is None:
                     poller.unregister(self._channel)
-                    poll_at = 0.0  # the store refuses `--release` only while the holder is connected
+                    # The caller is gone, so renew at once. The store refuses `quorate claim --release` only while the
+                    # holder is connected.
+                    poll_at = 0.0
                 self._job.on_caller_done()
         return None if is_reported else Finished(returncode=self._job.returncode, is_lost=is_lost)
 
     def _renew(self) -> bool:
-        """Renew the claim, and return whether this node still holds it. The claim stays valid while the store waits for
-        the other node.
+        """Renew the claim, and return whether this node still holds it.
+
+        The claim stays valid while the store is unavailable because it waits for the other node. It is lost if the
+        store is disabled, if this node is leaving the cluster, or if the store has not answered for
+        `STORE_SILENCE_SECONDS`.
         """
         try:
             answer = self._connection.ask(requests.Claim(self._job_spec.name, 0, self._job_spec.holder))
@@ -116,7 +134,9 @@ class Guardian:
         if isinstance(answer, requests.Unavailable) and answer.code in (
             "many-programs",
             "acls-unknown",
-        ):  # the store rejected the request without checking the claim
+            # The store rejected the request without checking the claim: it has too many clients, or does not know yet
+            # whether ACLs restrict this user.
+        ):
             return holding.now() - self._confirmed_at < STORE_SILENCE_SECONDS
         self._confirmed_at = holding.now()
         if isinstance(answer, requests.Claimed):
@@ -138,7 +158,8 @@ class Guardian:
         if not isinstance(receive(self._channel), Dismiss):
             self._release(keep_until)
         elif self._connection.is_claim_in_doubt:
-            # The store may have read an unanswered renewal after the caller's release. The caller waits for this, so it is kept short.
+            # A renewal got no reply. The store may have read it after the caller's release, and so granted the claim
+            # again. Release it once more, with short retries because the caller is waiting.
             self._is_terminated = True
             self._release(keep_until)
 
@@ -187,7 +208,8 @@ def main() -> None:
     job_spec = receive(channel)
     if (
         not isinstance(job_spec, Order) or os.fork()
-    ):  # a program that waits for all its children must not wait for this one
+        # fork and let the parent exit, so that a caller that waits for all its children does not wait for the guardian
+    ):
         os._exit(0)
     job = (
         CommandJob(job_spec, channel) if job_spec.fork_pipe is None else BlockJob(job_spec, job_spec.fork_pipe, channel)

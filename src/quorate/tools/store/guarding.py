@@ -1,7 +1,12 @@
-"""The caller's part of running a job under a claim (a named lock that at most one node holds).
+"""The caller's part of running a job under a claim.
 
-The caller starts the guardian, a helper process that keeps the claim while the job runs. It then acquires the claim,
-and finally releases it or leaves that to the guardian. `quorate claim` and `quorate.claims` use this module.
+Terms:
+- claim: a named lock in the two-node key-value store. At most one node holds it.
+- job: the command or `with` block that runs under the claim.
+- guardian: a helper process that keeps the claim while the job runs.
+
+The caller starts the guardian and then acquires the claim. At the end, it releases the claim or leaves that to the
+guardian. `quorate claim` and `quorate.claims` use this module.
 """
 
 from __future__ import annotations
@@ -24,7 +29,9 @@ from .client import StoreConnection
 from .jobs import marker_variable
 from .processes import GUARDIAN_MODULE
 
-UNDECIDED_SECONDS_MAX = 120.0  # longer than fencing or a restart of quorate takes
+# The longest wait for a store that cannot yet decide who gets the claim. It is longer than fencing or a restart of
+# quorate takes.
+UNDECIDED_SECONDS_MAX = 120.0
 
 
 class GuardedClaim:
@@ -45,7 +52,9 @@ class GuardedClaim:
         self._holder = secrets.token_hex(8)  # a unique token, which excludes all other holders on this node
         self._owner_pid = os.getpid()
         self._may_hold_claim = False
-        self._keep_until = 0.0
+        self._keep_until = 0.0  # the claim stays held until this time, even if the job ends earlier
+        # For a block: the write end of a pipe. Forks of this program inherit it, which shows the guardian that they
+        # still run.
         self._fork_pipe: int | None = None
         try:
             self._channel, self.guardian = self._start_guardian(command, environment or {})
@@ -59,8 +68,9 @@ class GuardedClaim:
         """Request the claim, and return its current owner. Once the job has started, the claim is held for at least
         `keep_seconds`.
 
-        A job with `keep_seconds` is meant to run once per period, so this waits for a store that cannot decide yet. It
-        gives up long before the claim of another node, which may have run the job meanwhile, would expire.
+        A job with `keep_seconds` is meant to run once per period, so this method retries while the store cannot decide
+        yet. It retries for at most half of `keep_seconds`. Another node may have run the job in the meantime, and the
+        retries must end long before that node's claim expires.
         """
         self._may_hold_claim = True
         try:
@@ -82,6 +92,7 @@ class GuardedClaim:
     def begin(self) -> None:
         """Start the command, or begin the block."""
         if self._fork_pipe is not None:
+            # the guardian recognizes the processes of the block by this variable
             os.environ[marker_variable(self._holder)] = "1"
         send(self._channel, Begin(self._keep_until))
 
@@ -91,8 +102,8 @@ class GuardedClaim:
         return message if isinstance(message, Finished) else None
 
     def leave_block(self) -> None:
-        """End the block, and release the claim unless processes are left. In a fork of the program, this releases
-        nothing.
+        """End the block, and release the claim unless processes of the job are still running. In a fork of the program,
+        this releases nothing.
         """
         self._close_fork_pipe()
         if os.getpid() == self._owner_pid:

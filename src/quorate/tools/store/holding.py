@@ -1,5 +1,7 @@
-"""Acquires and releases claims in the two-node store, with waiting and retries. A claim is a named lock that at most
-one node holds.
+"""Acquires and releases claims in the two-node key-value store, with waiting and retries.
+
+A claim is a named lock that at most one node holds. A holder is a token that distinguishes several users of a claim on
+the same node, which exclude each other. A release with `holder=None` applies to any holder on this node.
 """
 
 from __future__ import annotations
@@ -19,6 +21,8 @@ RETRY_PAUSE_SECONDS = 0.5
 BRIEF_OUTAGE_SECONDS = 3.0
 # How long the release of a job's claim is retried. This is longer than fencing or a start of quorate takes.
 RELEASE_TIMEOUT_SECONDS = 120.0
+# Reasons for an `Unavailable` reply that soon pass: the store is joining the other node ("meeting"), is starting, has
+# too many changes at once ("too-many"), or has too many clients ("many-programs").
 _TRANSIENT_CODES = ("meeting", "starting", "too-many", "many-programs")
 
 
@@ -77,10 +81,11 @@ def release(
 ) -> requests.Claimed:
     """Release a claim, and return its owner afterwards.
 
-    Before `keep_until` (on the clock of `now`), the holder's claim is set to expire at that time instead.
+    If `keep_until` (on the clock of `now`) is still in the future, the holder's claim is set to expire at that time
+    instead.
 
-    The claim of a `holder` must be released even if it was lost, because a restarted store still has it. So that
-    release is retried for longer, and `on_delay` is called once if it takes a while.
+    The claim of a `holder` must be released even if this node has lost it, because a restarted store still has it. A
+    release with a `holder` is therefore retried for longer, and `on_delay` is called once if it takes a while.
     """
     start_time, is_delay_reported = now(), False
     while True:

@@ -1,8 +1,9 @@
 """The two kinds of job that can run under a claim: a command with its descendants, and a `with` block with the
 processes that it started.
 
-A claim is a named lock that at most one node holds. Its guardian process uses these classes to start, watch and kill
-the job.
+A claim is a named lock in the two-node key-value store, which at most one node holds. The guardian is a helper process
+that keeps the claim while the job runs. It uses these classes to start, watch and kill the job. The caller is the
+process that started the guardian, and its `Order` message (`job_spec`) describes the job.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ class CommandJob:
         processes.set_subreaper(True)
         self.returncode = 0
         self.has_ended = False  # whether the main process has exited
+        # a byte on this socket tells the main process to execute the command
         self._trigger, other_end = socket_pair()
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if it is ignored, the kernel discards exit codes
         self.main_pid = os.fork()
@@ -46,7 +48,7 @@ class CommandJob:
             channel.close()
             _exec_when_triggered(job_spec, other_end.fileno())
         other_end.close()
-        self.descriptors = [self._trigger.fileno()]
+        self.descriptors = [self._trigger.fileno()]  # the descriptors that the guardian must keep open
 
     def start(self) -> int:
         """Run the command. Return 0, or the errno if it cannot be started."""
@@ -113,11 +115,12 @@ def _exec(command: tuple[bytes, ...], environment: dict[bytes, bytes]) -> NoRetu
 
 
 class BlockJob:
-    """A job that is a `with` block in another program. Its processes are not descendants of the guardian, so they are
-    recognized in three ways.
+    """A job that is a `with` block in another program, the caller.
 
-    A fork holds the write end of a pipe open. An executed program has the `marker_variable` in its environment. Any
-    process that was once seen as a descendant of the program, or of another process of the job, is remembered.
+    The job's processes are not descendants of the guardian, so they are recognized in three ways:
+    - A fork of the caller holds the write end of `fork_pipe` open.
+    - A program that the block executed has the `marker_variable` in its environment.
+    - A process is remembered once it was seen as a descendant of the caller or of another process of the job.
     """
 
     main_pid = 0
@@ -157,7 +160,7 @@ class BlockJob:
         """Do nothing: a library must not kill the program that uses it, unless the store is disabled (see `stop`)."""
 
     def stop(self) -> None:
-        """Kill the processes of the block, and the program while it is in the block."""
+        """Kill the processes of the block. Also kill the calling program if it is still inside the block."""
         processes.terminate(self._find_running)
 
     def _find_running(self) -> list[processes.Process]:

@@ -48,6 +48,7 @@ class Database(msgspec.Struct, frozen=True):
 
 def patroni_clusters(connection: StoreConnection) -> dict[str, Database]:
     """Return the Patroni clusters in the store by scope, or none while the store cannot be read. Raises CommandFailed."""
+    # all keys that begin with "/"; a stale read is good enough
     answer = connection.ask(Read(b"/", b"0", is_fresh=False))
     rows = dict(answer.rows) if isinstance(answer, ReadResult) else {}
     clusters = {}

@@ -1,8 +1,11 @@
-"""The retry policy with which a guardian process releases a claim (a named lock in the two-node store) after its job
-has finished.
+"""The retry policy with which a guardian releases a claim after its job has finished.
 
-Nothing else releases the claim until the node is off, and a restarted store still has it. So the guardian waits for any
-store that may yet accept the release. However, it must not linger forever or delay a shutdown.
+A claim is a named lock in the two-node key-value store. The guardian is the helper process that keeps the claim while a
+job (a command or a `with` block) runs under it.
+
+If the guardian gives up, nothing else releases the claim until the node is off. Even a restarted store still has the
+claim. So the guardian waits for any store that may yet accept the release. However, it must not linger forever or delay
+a shutdown.
 """
 
 from __future__ import annotations
@@ -24,10 +27,12 @@ def release_with_retries(
 ) -> None:
     """Release the holder's claim, or let it expire at `keep_until`. Raises the last CommandFailed when it gives up.
 
-    Wait indefinitely for a store that cannot decide yet, and for `STORE_ABSENT_SECONDS_MAX` for one that does not
-    respond. Once `is_terminated` returns true, wait only as long as fencing takes in the first case, and as long as
-    replacing the store's process takes in the second.
+    `is_terminated` returns true once the guardian should finish soon, as after SIGTERM. The time limits are:
+    - The store answers but cannot decide yet: no limit. After termination, as long as fencing takes.
+    - The store does not respond: `STORE_ABSENT_SECONDS_MAX`. After termination, as long as replacing the store's
+      process takes.
     """
+    # when the store last answered, and when `is_terminated` was last seen to be false
     answered_at = last_unterminated_at = holding.now()
     pause_seconds = holding.RETRY_PAUSE_SECONDS
     while True:
@@ -44,7 +49,8 @@ def release_with_retries(
                 )
             else:
                 answered_at = holding.now()
-                # A full store may refuse the lease for an expiry, and still accept the release when that time has come.
+                # Before `keep_until`, the request sets an expiry, which needs a lease. A full store may refuse that
+                # lease and still accept the plain release later. So a refusal is final only once the release is due.
                 should_give_up = error.code != Exit.TEMPFAIL and is_release_due
             if should_give_up or holding.now() - last_unterminated_at >= holding.RELEASE_TIMEOUT_SECONDS:
                 raise

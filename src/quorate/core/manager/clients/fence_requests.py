@@ -46,7 +46,9 @@ class FenceRequests:
         key = request.request or self._open_requests.new_id()
         fence = state.fences.get(key)
         if fence is not None and fence.result is not None and isinstance(request, protocol.FenceAsked):
-            if not fence.result.void:  # the client retries after a lost reply
+            # The client retries after a lost reply. A void result means that nothing was done, so the request is made
+            # again.
+            if not fence.result.void:
                 return [reply(event, rc=0 if fence.result.confirmed else RC_ERROR, message=fence.result.reason)]
             request = msgspec.structs.replace(request, request=self._open_requests.new_id())
         if isinstance(request, protocol.FenceAsked) and recent_fencing(request, wall, state) is not None:
@@ -79,6 +81,7 @@ class FenceRequests:
                 or request.target != result.target
             ):
                 continue
+            # `by_hand` marks a manual confirmation
             if isinstance(request, protocol.FenceConfirmed) and not result.by_hand:
                 continue
             if isinstance(request, protocol.FenceAsked) and not action_satisfies(

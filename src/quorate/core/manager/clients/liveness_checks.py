@@ -117,6 +117,7 @@ class LivenessChecks:
         )
 
     def _has_stopped(self, name: str) -> bool:
+        """Return whether the node is known to run no services."""
         return settled_by(self._cluster.state.presence(name)) is not None
 
     def _message_if_alive(self, code: str, name: str) -> Sentence | None:

@@ -1,8 +1,15 @@
 """Keeps the client requests that have no reply yet, and takes their entries through the replicated log.
 
-`OpenRequests` is the table of these requests. `LoggedRequests` submits their entries and decides when to reply. A view
-is one agreed membership of the cluster; entries that are not committed when the view changes may have to be submitted
-again.
+`OpenRequests` is the table of these requests. `LoggedRequests` submits their entries and decides when to reply.
+
+Terms:
+- view: one agreed membership of the cluster. Entries that are not committed when the view changes may have to be
+  submitted again.
+- applied, committed: an entry is applied as soon as it has its place in the log. It is committed when enough nodes have
+  it that it cannot be undone.
+- replica: this node's copy of the log.
+- fate: the exit code and message of a request whose entry was applied. `state.fates` has them by request id.
+- promise: a node's guarantee to self-fence within a known time after it is cut off.
 """
 
 from __future__ import annotations
@@ -280,6 +287,9 @@ class LoggedRequests:
     def _awaits_release(self, pending: OpenRequest) -> bool:
         """Return whether this change should release nodes from their promise to self-fence, and some are still bound by
         it.
+
+        An example is a change to maintenance mode. `still_bound` names those nodes, and `still_bound_since` is the log
+        index of the change.
         """
         return (
             bool(self._cluster.still_bound) and pending.committed and pending.index == self._cluster.still_bound_since
@@ -296,7 +306,10 @@ class LoggedRequests:
         if not self._cluster.situation.synced:
             return self._open_requests.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
         lost_nodes = [
-            name for name in self._cluster.electorate.names if blocks_takeover(self._cluster.state.presence(name))
+            # absent and not known to be stopped
+            name
+            for name in self._cluster.electorate.names
+            if blocks_takeover(self._cluster.state.presence(name))
         ]
         if lost_nodes and self._cluster.situation.rights.quorate:
             return self._open_requests.close(

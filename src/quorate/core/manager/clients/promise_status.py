@@ -1,7 +1,8 @@
 """Reports the nodes' self-fencing promises to clients, and refuses a failover time that the nodes cannot keep.
 
 A promise is a node's commitment to run no services once it has been cut off from the majority for `off_ms`
-(docs/decisions/0500-self-fencing-promises.md).
+(docs/decisions/0500-self-fencing-promises.md). A node that has stated none, such as one of an older release, has an
+*assumed* promise. A banner is a warning at the top of the cluster status.
 """
 
 from __future__ import annotations
@@ -48,6 +49,7 @@ def fencing_off_banner(cluster: KnownCluster) -> Sentence:
     The conditions are the same as in `WatchdogWaits.unproven_nodes`.
     """
     configuration, options = cluster.configuration, cluster.options
+    # the operator has accepted that the cluster lacks split-brain protection
     is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(configuration, options.policy)
     waits_for_promises = configuration.self_fences and not cluster.electorate.shares_quorum and not is_accepted
     return say("promise.fencing-off" if waits_for_promises else "manager.fencing-off")
@@ -58,7 +60,7 @@ def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
     promises = [
         entry for entry in node_promises(cluster) if entry.node in cluster.situation.online and entry.promise.off_ms
     ]
-    if cluster.still_bound:
+    if cluster.still_bound:  # these nodes have not been released from an earlier, stronger promise yet
         yield say("promise.still-bound", nodes=cluster.still_bound)
     if short_promise := next((entry for entry in promises if entry.promise.reason == "too-short"), None):
         is_set = isinstance(cluster.options.failover_time_ms, int)

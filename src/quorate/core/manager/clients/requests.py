@@ -6,8 +6,12 @@ The work is done by the other modules of this package:
 - `writes` turns changes into entries, which `open_requests` takes through the replicated log.
 - `fence_requests` tracks requested fencings.
 - `waits` tracks the clients that wait for the cluster to become idle.
+- `liveness_checks` holds back requests that treat a node as dead while it shows signs of life.
 
 This module also notifies subscribed clients when the state of the cluster changes.
+
+The *manager* is the node's main state machine, and its components are *parts*. A *view* is an agreed membership, and
+the *replica* is this node's copy of the replicated log. The module `rights` decides what a remote node may request.
 """
 
 from __future__ import annotations
@@ -58,7 +62,8 @@ from .status_page import StatusPage
 from .waits import Wait, Waits
 from .writes import Writes
 
-# log entries that change the status without necessarily changing the CIB version
+# Log entries that change the status without necessarily changing the CIB version. `TakeoverWord` is an operator's
+# decision on a failover.
 _UNVERSIONED_ENTRIES = (entries.FenceRequest, entries.FenceResult, entries.TakeoverWord)
 
 
@@ -169,8 +174,8 @@ class Requests(ManagerPart):
 
     @property
     def queries(self) -> Queries:
-        """The object that answers read-only requests. A replay uses it directly, because it cannot wait for a deferred
-        answer.
+        """The object that answers read-only requests. The replay of a recorded run uses it directly, because the replay
+        cannot wait for a deferred answer.
         """
         return self._queries
 
@@ -199,6 +204,7 @@ class Requests(ManagerPart):
         if not remote:
             return request
         replica = self._cluster.replica
+        # `MEMBERS_PRIVACY` is a version of the log's rules, which every member must support
         all_support_privacy = replica is not None and not replica.members_older_than(MEMBERS_PRIVACY)
         return rights.confine_request(
             remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=all_support_privacy
@@ -267,14 +273,15 @@ class Requests(ManagerPart):
                 return [reply(event, data=arbiters_report(self._cluster, self._arbitration, now))]
             case protocol.TakeoverAsked():
                 return self._writes.decide_failover(event, request, now)
-            # the manager's process has the list of problems, and adds it to the reply
+            # a query for recent problems; the manager's I/O layer has that list, and adds it to the reply
             case protocol.TroublesQuery():
                 return [fx.Answer(client=event.client, answer=protocol.TroublesReply(serial=request.serial))]
+            # the I/O layer handles these requests, not the core
             case protocol.AnswerGiven() | protocol.AnswerQuery() | protocol.Agents():
                 return [reply(event, rc=RC_USAGE, message=say("refusals.not-of-core"))]
             case protocol.AlertRaised():
                 return self._raise_alert(event, request, now)
-            case protocol.Fate():
+            case protocol.Fate():  # a query for the outcome of an earlier request
                 outcome = self._logged_requests.final_outcome(request.request)
                 data = {
                     "known": outcome is not None,
@@ -349,6 +356,7 @@ class Requests(ManagerPart):
         self._unversioned.on_log_event(event)
         if isinstance(entry, entries.FenceResult):
             return self._fence_requests.on_result(entry, event) if isinstance(event, ev.Applied) else []
+        # the entries by which clients wait for the cluster to become idle
         if isinstance(entry, (entries.IdleAsked, entries.Noted)):
             return self._answer_finished_waits(self._waits.on_log_event(entry, event, now))
         pending = self._logged_requests.find(entry)

@@ -1,8 +1,17 @@
 """Builds the status reply, which holds what this node knows about the cluster, for `crm_mon`, `quorate status` and
 other clients.
 
-A banner is a warning that is shown at the top of the status. An arbiter is something other than a node that can grant a
-vote, object to a node, or postpone a failover.
+Terms:
+- banner: a warning that is shown at the top of the status. It is a localized message (`Sentence`), which `say` builds
+  from its code.
+- manager: the node's main state machine. Its components are *parts*, and an optional part is disabled if it raises an
+  exception.
+- engine: the membership and messaging process. A *view* is a membership that it reports.
+- replica: this node's copy of the replicated log.
+- arbiter: something other than a node that can grant a vote, object to a node, or postpone a failover.
+- graced: a node that is up, but whose manager has exited and still has time to come back.
+- promise: a node's guarantee to self-fence within `off_ms` of being cut off.
+- fork: a configuration that has diverged from the cluster's.
 """
 
 from __future__ import annotations
@@ -111,8 +120,9 @@ def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
             yield say("manager.device-lied", device=device.id, node=false_confirmations[device.id])
 
 
-# The status of the two-node store (docs/store.md). Each node publishes in a node attribute whether it has "won" (holds)
-# keys and claims there, and why the store is closed, if it stays closed until an operator acts.
+# The status of quorate's two-node key-value store (docs/store.md). Each node publishes in a node attribute whether its
+# programs hold ("have won") keys or claims there. A claim is a name that a program has reserved for its node. If the
+# store stays closed until an operator acts, the attribute also says why.
 
 
 def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.WonKeysReport]]:
@@ -226,6 +236,7 @@ class StatusPage:
             is_update_committed=is_update_committed,
             won=tuple(store_holdings(cluster.state.cib, cluster.state.presences)),
             promises=node_promises(cluster),
+            # the longest time without a renewal of this node's promise, as the watchdog-feeding process reports it
             renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
         )
 
@@ -240,10 +251,12 @@ class StatusPage:
         cluster, situation = self._cluster, self._cluster.situation
         members = situation.view.members if situation.view is not None else ()
         view_node_ids = situation.view.nodes if situation.view is not None else ()
+        # `DRILLS` and `HANDOVERS` are the versions of the log's rules that introduced those features
         without_drills = cluster.replica.members_older_than(DRILLS) if cluster.replica is not None else ()
         nodes = []
         least = min_rules_version(cluster.state.cib)
         without_remotes = (
+            # `outdated_hellos` has the nodes that are kept out because their release is too old
             (*cluster.replica.members_older_than(least), *cluster.replica.outdated_hellos)
             if cluster.replica is not None
             else ()
@@ -301,6 +314,7 @@ class StatusPage:
         """
         configuration, engine_status = self._cluster.configuration, self._link_facts.status
         peers = {node_id for _, node_id, _ in configuration.nodes}
+        # the settings in force, and those in this node's edited file
         cluster_settings, file_settings = self._settings.agreed, self._settings.proposal
         effective_settings = (
             cluster_settings
@@ -341,6 +355,7 @@ class StatusPage:
             yield say("manager.quorum-ignored")
         if cluster.state.forked:
             yield say("manager.forked", where=cluster.state.forked)
+        # Corosync's quorum service reports no quorum
         if situation.view is not None and situation.view.vetoed:
             yield say("manager.vetoed")
         if safety_banner := self._safety.banner(fencing=options.stonith_enabled):
@@ -418,6 +433,7 @@ def fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
     for fence in state.fences.values():
         request, result = fence.request, fence.result
         outcome = (
+            # a success is refuted if the target was seen to keep running
             "pending" if result is None else "success" if result.confirmed and not is_refuted(result) else "failed"
         )
         records.append(

@@ -64,7 +64,8 @@ class TicketCommands:
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
         self._withdrawals: dict[str, _Withdrawal] = {}  # the unconfirmed withdrawals, by ticket id
-        self._repeated_epoch = 0  # the log epoch in which they were last repeated
+        # the epoch (the number of the agreed membership) in which they were last repeated
+        self._repeated_epoch = 0
 
     def handle_without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
         """Handle a change in a partition without quorum, and return the outputs and the message for the client.

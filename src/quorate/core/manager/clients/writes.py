@@ -3,6 +3,10 @@
 This module decides which requests are refused before they are logged, and which entry is logged for the others. The
 `changes` module checks the content of a configuration change, and `open_requests` tracks an entry until the client gets
 its reply.
+
+Each request has an id (`request.request`). `state.fates` has the exit code and message of each request that was already
+applied, so a request that is found there is a retry. `situation.rights` has the partition's permissions.
+`members_older_than` returns the members whose release lacks a feature.
 """
 
 from __future__ import annotations
@@ -45,7 +49,7 @@ from .queries import Queries
 # stopped, and it may be the DC.
 
 
-_KEYWORDS = (b"remote", b"bundle")  # a change that contains none of these adds no such node
+_KEYWORDS = (b"remote", b"bundle")  # a change that contains none of these adds no remote or guest node
 _IN_BUNDLE = lazy_pattern(r"/bundle(?:\[[^/]*\])?$")
 
 
@@ -184,7 +188,8 @@ class Writes:
         ):
             return []
         outputs, message = outcome
-        # the other nodes may have received this grant
+        # A command without outputs grants a ticket. If it was already submitted, the other nodes may have received it,
+        # so its outcome is unknown.
         if not outputs and (pending.logged or key in self._cluster.state.fates):
             return [self._logged_requests.expire(key, pending)]
         return [*outputs, self._open_requests.close(key, rc=RC_QUORUM, message=message)]
@@ -277,6 +282,7 @@ class Writes:
             return [reply(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.decision))]
         if request.node not in state.nodes:
             return [reply(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
+        # `once` marks an answer that may be used only once
         recorded_outcome = state.fates.get(request.request) if request.once else None
         if recorded_outcome is not None or (request.once and request.request in self._open_requests):
             message = say("refusals.answer-used", node=request.node)

@@ -3,8 +3,12 @@
 This module decides which changes are refused at once, when a change is submitted to the replicated log, and when the
 client gets its reply: once every member uses the new settings, or once that has become impossible.
 
+A change is logged in two steps: the first begins it, and the second finishes or undoes it. The epoch of the settings
+increases with each change. The engine is the membership and messaging layer (quorate's own, or Corosync).
+
 In every method, `agreed` is the settings currently in effect, or None if the nodes have not agreed on any. While a
-change is in progress, `agreed.former` holds the previous settings.
+change is in progress, `agreed.former` holds the previous settings. `Said` is the type of a message for the user, and
+`say` builds one from its code.
 """
 
 from __future__ import annotations
@@ -33,8 +37,8 @@ from .files import SettingsFiles
 from .steps import finish_obstacle, quorum_loss_refusal, ring_obstacle
 from .switching import ENGINE_CHANGE_PREFIX, EngineSwitcher
 
-WAIT_NS = 20 * SECOND
-OPEN_MAX = 100
+WAIT_NS = 20 * SECOND  # how long a client's change may take before it is answered with a timeout
+OPEN_MAX = 100  # the most changes that may wait for a reply at the same time
 CLIENTS_TIMER = "settings-clients"
 # Pacemaker's exit codes, which the replies carry.
 RC_OK, RC_CONFIGURATION, RC_DISCONNECTED, RC_QUORUM, RC_UNSAFE, RC_INDETERMINATE = 0, 78, 102, 106, 107, 112
@@ -44,7 +48,7 @@ class _PendingChange(msgspec.Struct):
     """A client's change of the settings that has no reply yet."""
 
     client: int
-    serial: int
+    serial: int  # the client's number for the request, which the reply repeats
     change: SettingsChange
     user: str
     deadline: int  # in ns
@@ -71,6 +75,7 @@ class SettingsRequests:
             return [self._reply(event.client, request.serial, agreed)]
         assert isinstance(request, SettingsChange)
         pending = _PendingChange(event.client, request.serial, request, event.user, now + WAIT_NS)
+        # `fates` has the (exit code, message) of each request that the log has decided
         recorded_outcome = self._cluster.state.fates.get(request.request)
         if recorded_outcome is None:
             if len(self._pending_changes) >= OPEN_MAX:
@@ -168,7 +173,7 @@ class SettingsRequests:
         presence = self._cluster.state.presence(node)
         if is_present(presence):
             return say("refusals.node-runs", node=node)
-        if presence is Presence.HOLDING:
+        if presence is Presence.HOLDING:  # it has left the cluster while its resources kept running
             return say("refusals.node-left-serving", node=node)
         return "" if has_stopped_writing(presence) else say("refusals.node-may-act", node=node)
 
@@ -179,6 +184,7 @@ class SettingsRequests:
         state, replica = self._cluster.state, self._cluster.replica
         if duplicate := next((node.name for node in proposed.nodes if node.name in remote_names(state.cib)), ""):
             return say("refusals.remote-has-name", node=duplicate)
+        # the oldest version of the replicated log's rules that supports all of these settings
         rules = max((SHARED_KEYS[name].rules for name in non_default_values(proposed)), default=0)
         older_members = replica.members_older_than(rules) if replica is not None else ()
         return say("refusals.old-release", nodes=older_members) if older_members else ""

@@ -30,7 +30,7 @@ class SettingsFiles:
         self._announced_files: dict[
             str, Agreed | None
         ] = {}  # the files that members have announced in this view, by node
-        self._number = 0
+        self._number = 0  # counts this node's announcements, to make their request ids unique
         # The content of this node's edited file if other settings have been agreed since the edit. The edit is then
         # superseded, and is not adopted automatically.
         self.obsolete_edit: Agreed | None = None

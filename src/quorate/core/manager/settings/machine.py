@@ -1,15 +1,21 @@
 """Follows the settings that the cluster has agreed on, and passes them to the engine and the driver.
 
-The engine is the membership and messaging process, and the driver is the program that runs the manager. They get new
-settings when a change is finished and committed. From then on no view change can undo it, and no node counts by the
-former settings.
+Terms:
+- engine: the membership and messaging process (quorate's own, or Corosync). A view is one membership that it reports.
+- driver: the program that runs the manager (a node's main cluster process) and does its I/O.
+- situation: the manager's summary of the membership and of what this partition may do (its `rights`).
+- step: one of the two log entries of a settings change. After the first step, quorum needs a majority under both the
+  former and the new settings. The second step finishes or undoes the change.
+- epoch: the version number of the settings. It increases with each change.
+
+The engine and the driver get new settings when a change is finished and committed. From then on no view change can undo
+it, and no node counts votes according to the former settings.
 
 The other modules of this package do the rest:
-
 - `steps` has the changes that the DC logs on its own.
 - `clients` handles clients' requests.
 - `files` tracks the nodes' settings files.
-- `switching` changes the engine.
+- `switching` moves the cluster from one engine to the other.
 """
 
 from __future__ import annotations
@@ -64,12 +70,14 @@ class AgreedSettings(ManagerPart):
         engine_restarts: EngineRestarts,
         executor: Executor,
         signs: SignsOfLife,
+        # the table of the nodes' self-fencing promises; it can also tell what a majority has on disk
         records: PromiseRecords,
     ) -> None:
         self._cluster = cluster
         self._local_configuration = cluster.configuration  # the configuration from this node's own file
         self.agreed: Agreed | None = None
-        self.engine: group.Reconfigured | None = None  # the engine's last answer to new settings
+        # not the engine itself, but its last answer to a `Reconfigure` request
+        self.engine: group.Reconfigured | None = None
         self._published_settings: Agreed | None = None  # the settings last passed to the engine and the driver
         self._files = SettingsFiles(cluster)
         self._search = EngineSearch(cluster, executor, signs)
@@ -89,8 +97,8 @@ class AgreedSettings(ManagerPart):
 
     @property
     def engine_change_until(self) -> int:
-        """The time until which this node may be without a membership because all nodes change their engine, or 0 if
-        they do not.
+        """The time until which this node may be without a membership because all nodes are changing their engine. It is
+        0 if no such change is in progress.
         """
         return self._switching.engine_change_until
 
@@ -101,8 +109,9 @@ class AgreedSettings(ManagerPart):
 
     @property
     def seeks_engine(self) -> bool:
-        """Whether the other nodes may be running on the other engine, so that this node must check there before it has
-        quorum alone.
+        """Whether this node is still searching for the other nodes, which may be running on the other engine.
+
+        Until it has tried both engines, it must not have quorum on its own.
         """
         return self._search.withholds_quorum
 
@@ -129,8 +138,8 @@ class AgreedSettings(ManagerPart):
         engine_effects = (
             self._switching.advance(self.agreed, self.proposal is not None, now) if self.agreed is not None else []
         )
-        # These effects come first: the record of an open engine change may be deleted only after the agreed settings
-        # are on disk.
+        # These effects come first. While an engine change is unfinished, each node keeps a record of it on disk. The
+        # engine effects may delete that record, which is safe only after the agreed settings have been saved.
         publish_outputs = self._publish()
         return [
             *publish_outputs,
@@ -152,7 +161,9 @@ class AgreedSettings(ManagerPart):
             return []
         self._published_settings = agreed
         self._files.on_committed(agreed)
-        edited_file = self.proposal  # the links of an edited file apply, as they do at the start
+        # If this node's file was edited, the engine uses the heartbeat links from that file, as it does when the node
+        # starts.
+        edited_file = self.proposal
         report = fx.Report(severity="notice", code="settings-agreed", fields={"epoch": str(agreed.epoch)})
         engine_settings = agreed if edited_file is None else agreed.with_links_of(edited_file)
         outputs: list[Output] = [report, fx.SaveSettings(agreed=agreed, obsolete_edit=self._files.obsolete_edit)]
@@ -162,13 +173,14 @@ class AgreedSettings(ManagerPart):
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         now = moment.now
         match event:
-            case ev.Drained():
+            case ev.Drained():  # the manager has handled all queued events
                 return self._advance(now)
             case ev.TimerFired():
                 return [*self._clients.on_timer(now), *self._advance(now)]
             case ev.FileRead():
                 return self._files.on_file_changed(event.file, self.agreed)
-            # a member's file has changed, or an engine change is announced
+            # A `Noted` log entry carries a notice to all nodes: a member's file has changed, or an engine change is
+            # announced.
             case ev.Applied(entry=entries.Noted() as note):
                 self._files.on_note(note)
                 self._switching.on_note(note)
@@ -190,11 +202,12 @@ class AgreedSettings(ManagerPart):
     def _on_peer_settings(self, agreed: Agreed) -> list[Output]:
         """Pass newer settings from peers to the engine, while this node shares no view with those peers.
 
-        The engine may need them to know which nodes to contact. The manager itself gets the settings only with the
+        The engine may need the settings to know which nodes to contact. The manager itself gets them only with the
         replicated state.
 
-        Both steps of a change have the same epoch, so a node that has only the first step is behind. A node that has
-        the last step may have lost the other nodes before it informed its engine.
+        Settings with this node's own epoch are passed on too, for two reasons. Both steps of a change have the same
+        epoch, so a node that has only the first step is still behind. And a node that has the second step may have lost
+        the other nodes before it passed the settings to its engine.
         """
         current_settings, rights = self.agreed, self._cluster.situation.rights
         is_same_cluster = agreed.cluster == self._cluster.configuration.cluster and (

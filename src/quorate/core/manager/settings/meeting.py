@@ -1,8 +1,8 @@
 """Delays engine events while all nodes change their engine (the membership and messaging process).
 
 During the change, each node is alone on the new engine for a moment. Alone it may have no quorum, and would stop its
-services. So the driver passes engine events through a `EngineChangeBarrier`, which gives the new views to the manager
-only when all nodes have joined or the deadline has passed.
+services. So the driver (the program that runs the manager) passes engine events through an `EngineChangeBarrier`. The
+barrier gives the new views (memberships) to the manager only when all nodes have joined or the deadline has passed.
 
 No event is dropped or reordered: it is as if the manager had read its socket late. Until the deadline this applies
 after every exit of an engine, because all nodes may go back to the former one.

@@ -1,8 +1,16 @@
 """The changes of the cluster-wide settings that the DC logs on its own.
 
-A change has two steps. After the first, both the former and the next settings count; the second finishes or undoes the
-change. `core/quorum/agreement` builds the steps. This module decides:
+A change takes two steps. Each step is a complete settings object (`Agreed`) that is written to the replicated log, so a
+variable named `step` holds settings. The first step keeps the previous settings in its field `former`, and quorum then
+needs a majority under both. The second step finishes or undoes the change. `core/quorum/agreement` builds the steps.
 
+Other terms:
+- engine: the membership and messaging layer (quorate's own, or Corosync). A view is one membership that it reports.
+- arbiter: a tie-breaker that is not a node. Its verdict says whether it grants its vote to this partition.
+- lineage: a numbered period of the log in which the configuration could be changed, comparable to a Raft term. An
+  arbiter records the newest lineage, and refuses its vote to partitions with an older one.
+
+This module decides:
 - when the first settings are agreed;
 - when a change is finished or undone;
 - when an added node gets its vote;
@@ -43,7 +51,7 @@ from .switching import EngineSwitcher
 def ring_obstacle(view: group.View | None, current: Agreed | None, step: Agreed) -> Said:
     """Return a refusal that names the removed nodes whose Corosync is still in the ring, or "".
 
-    If the remaining nodes remove such a neighbour from their files, the ring breaks for all nodes for minutes.
+    If the remaining nodes remove such a node from their files, the ring breaks for all nodes for minutes.
     """
     if view is None or current is None:
         return ""
@@ -64,7 +72,8 @@ def finish_obstacle(state: ReplicatedState, view: group.View | None, agreed: Agr
 def quorum_loss_refusal(state: ReplicatedState, arbitration: Arbitration, step: Agreed, now: int) -> Said:
     """Return a refusal if the present nodes would have no quorum during or after the change, or else "".
 
-    An arbiter (a tie-breaker that is not a node) that is new or changed has not granted its vote yet.
+    An arbiter that the change adds or alters has not granted its vote yet. The votes of arbiters that the change
+    removes (`leaving`) count only during the change.
     """
     verdicts_during = arbitration.status(now, agreement.leaving_arbiters(step))
     verdicts_after = msgspec.structs.replace(
@@ -103,12 +112,14 @@ class SettingsSteps:
         records: PromiseRecords,
     ) -> None:
         self._cluster = cluster
+        # The table of self-fencing promises. It is used here only to learn what every later quorate partition will
+        # know, and to open a lineage.
         self._records = records
         self._arbitration = arbitration
         self._files = files
         self._switching = switching
         self._last_step: tuple[str, int] = ("", 0)  # the text of the last submitted step, and its time
-        self._number = 0
+        self._number = 0  # counts the submitted steps, to make their request ids unique
 
     def advance(self, agreed: Agreed | None, now: int) -> list[Output]:
         """Submit the next step, if one is due and this node is the DC of a quorate partition that may change the
@@ -118,10 +129,13 @@ class SettingsSteps:
         situation, rights = cluster.situation, cluster.situation.rights
         if replica is None or cluster.configuration.file is None or situation.dc != cluster.node:
             return []
+        # `deliberating`: the partition waits for a decision, such as an arbiter's, and does nothing meanwhile
         if not (rights.quorate and rights.write) or rights.deliberating or not replica.are_settings_committed:
             return []
         step = self._first_settings(replica) if agreed is None else self._next_step(replica, agreed, now)
         if step is None:
+            # All members have the first step, but it may not be recorded yet (see `_is_recorded`). A new lineage gives
+            # the arbiter something to record.
             is_unrecorded = agreed is not None and agreed.former is not None and replica.are_settings_everywhere
             return self._records.open_lineage(situation.online, now) if is_unrecorded else []
         text = step.text
@@ -165,21 +179,27 @@ class SettingsSteps:
                 if finish_obstacle(cluster.state, cluster.situation.view, agreed)
                 else agreement.complete_change(agreed)
             )
+        # `awaited` lists the nodes that were added but have not joined yet
         if arrived_nodes := set(agreed.awaited) & set(cluster.situation.online):
             return agreement.begin_arrival(agreed, arrived_nodes)
+        # all nodes have switched to a new engine and met there, so the settings must follow
         if engine := self._switching.engine_all_met_on:
             return agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
+        # this node has searched for the others and found them on an engine other than the agreed one
         if (engine := self._switching.engine_found_on(agreed)) and self._files.proposal(agreed) is None:
             step = agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
             return None if membership.settings_step_refusal(cluster.state, step) else step
         return self._step_from_files(agreed, now)
 
     def _is_recorded(self, now: int) -> bool:
-        """Return whether a node that missed the first step can no longer get quorum under the former settings. This
-        wait has no timeout.
+        """Return whether the first step is recorded, so that a node that missed it can no longer get quorum under the
+        former settings.
 
-        A member with an earlier release can neither open a lineage (an epoch that an arbiter records) nor report that
-        an arbiter has recorded one, so there is no wait then.
+        The DC waits for this before it finishes the change, and that wait has no timeout.
+
+        There is no wait if the former settings give no votes to arbiters. Nor is there one while a member runs a
+        release older than `PROMISES` (the version of the log's rules that introduced self-fencing promises). Such a
+        member can neither open a lineage nor report that an arbiter has recorded one.
         """
         cluster = self._cluster
         former = cluster.electorate.former
@@ -216,6 +236,7 @@ class SettingsSteps:
         for node in agreed.nodes:
             if node.name in staying_names and files.get(node.name) != proposal:
                 return None
+            # `settled_by` is None unless the node is certain to run no resources
             if node.name not in staying_names and settled_by(state.presence(node.name)) is None:
                 return None
         step = agreement.begin_change(agreed, proposal)

@@ -1,27 +1,29 @@
 """Changes the engine (the membership and messaging layer: quorate's own, or Corosync) of a running cluster.
 
+A view is one membership that an engine reports. The manager is a node's main cluster process, and the supervisor starts
+and stops the engine at its request.
+
 Nodes on different engines cannot hear each other, so nothing can be agreed during the change. All nodes therefore
 switch at the same moment, and keep the new engine if they all meet on it:
-
 - The change is announced through the replicated log while all nodes are online. Each node switches `CHANGE_LEAD_NS`
   later.
 - A node that then misses another node for `MEET_NS` goes back to the former engine. The others now miss this node, and
   go back too.
 - Once all have met, the DC has the cluster agree on the engine, as on any other setting (`steps`).
-- A node that fails during the change may come back with the wrong engine. It then searches for the others (`EngineSearch`).
+- A node that fails during the change may come back with the wrong engine. It then searches for the others
+  (`EngineSearch`).
 
 Managers and services keep running. On a busy machine an engine is slow to start, so a node may be without a membership
-for longer than after an engine crash: for `CHANGE_GRACE_NS` from the switch, which covers the way there and back. No
-other node takes over its services meanwhile:
-
+for longer than after an engine crash. It is allowed `CHANGE_GRACE_NS` from the switch, which is enough to try the new
+engine and return to the former one. No other node takes over its services meanwhile:
 - With fencing, nothing starts elsewhere before the node is fenced, however long anybody waits. The others wait only so
   that they do not fence a healthy node.
-- Without fencing, safety depends on timing. The node begins to stop its services `CHANGE_GRACE_NS` after its switch. The
-  others count from their own switch, and the node's may be later by `CHANGE_LEAD_NS` plus a token timeout. (A node that
-  hears of the change even later sees that the others are gone, and does not switch.) So they wait for that margin too,
-  and then for all of the node's stops (`arbitration/lost_node_waits`).
-- A node that has promised to self-fence extends its promise by `CHANGE_GRACE_NS` before its engine exits
-  (`own_promise`).
+- Without fencing, safety depends on timing. The node begins to stop its services `CHANGE_GRACE_NS` after its switch.
+  The others count from their own switch, and the node may have switched later by up to `CHANGE_LEAD_NS` plus a token
+  timeout. (A node that hears of the change even later sees that the others are gone, and does not switch.) So they wait
+  for that margin too, and then for all of the node's stops (`arbitration/lost_node_waits`).
+- A node that has promised to self-fence within a set time extends that time by `CHANGE_GRACE_NS` before its engine
+  exits (`own_promise`).
 """
 
 from __future__ import annotations
@@ -60,7 +62,9 @@ from ..engine_restarts import EngineRestarts
 # one, and keeps its services meanwhile.
 
 
-STAY_NS = 10 * SECOND  # the first stay on an engine; by then the nodes that go back have arrived
+# how long a searching node first stays on an engine before it visits the other; by then the nodes that go back have
+# arrived
+STAY_NS = 10 * SECOND
 STAY_MAX_NS = 60 * SECOND  # the longest stay; it doubles after each unsuccessful visit
 STAY_DOUBLINGS_MAX = 3  # how often the stay is doubled at most
 VISIT_NS = 8 * SECOND  # the length of a visit to the other engine
@@ -160,7 +164,7 @@ class EngineSearch:
         if situation.rights.fence and self.is_alone and engine != agreed.engine and not is_edited:
             # The node continues alone, and the others search for it on the agreed engine.
             return self._view_began_at + VISIT_NS if self._is_visiting else now
-        if situation.rights.deliberating:
+        if situation.rights.deliberating:  # the partition waits for a decision, such as an arbiter's
             return None
         is_active = situation.rights.fence or bool(self._executor.active_services())
         if is_active and not (
@@ -197,8 +201,8 @@ EARLY_SWITCH_NS = 500 * MILLISECOND
 MEET_NS = 8 * SECOND  # how long after the switch all nodes have to meet on the new engine
 # After this time the manager gets the new view even if nodes are missing. That is before it would stop its services.
 HOLD_VIEWS_NS = CHANGE_GRACE_NS - SECOND
-# The minimum time to meet again on the former engine. It matters if all nodes had met, and lose one before they have
-# agreed.
+# The minimum time that the nodes get to meet again on the former engine. It matters if all nodes had met on the new
+# engine, and one is lost before they have agreed on it.
 RETURN_NS = 4 * SECOND
 CHECK_NS = 100 * MILLISECOND  # the minimum interval between checks of a change in progress
 
@@ -262,8 +266,8 @@ class EngineSwitcher:
 
     @property
     def is_awaited(self) -> bool:
-        """Whether the change has been announced and this node's former engine has not exited yet. A missing node may
-        then just have switched earlier.
+        """Whether the change has been announced and this node's former engine has not exited yet. A node that is
+        missing at that point may just have switched earlier.
         """
         return self._change is not None and not self._change.has_former_exited
 

@@ -34,7 +34,7 @@ STARTING, STOPPING, ACTIVE, RESTARTING = 1, 2, 4, 8
 
 def create_actions(ws: WorkingSet, rsc: Resource) -> None:
     """Create all actions that the placement of the resource requires."""
-    METHODS[rsc.kind].create_actions(ws, rsc)
+    METHODS[rsc.kind].create_actions(ws, rsc)  # `METHODS` holds the functions for each resource variant
 
 
 def action_flags(rsc: Resource, action: Action, node: Node | None) -> int:

@@ -49,6 +49,7 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
                     order(fencings[-1], fencing, ORDERED)
                 fencings.append(fencing)
         elif (
+            # a node may not leave while it has failed to stop a service whose state is in doubt
             node.shutdown and not node.is_remote_or_guest and node.online and not is_shutdown_blocked_by_doubt(ws, node)
         ):
             shutdown = _shutdown_action(ws, node)
@@ -220,12 +221,15 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
     _order_vs_fence(ws, fencing)
 
 
-# A restart in place need not wait until another node is fenced. A lost node is fenced because it may still run what is
-# started elsewhere. That does not apply to a service that was active on a healthy node and is certainly not active on
-# the lost one. An unknown state counts as "may run". The executor checks again just before the start, using its own
-# observations (`core/executor/activity`). The functions below decide which starts and promotions are exempt. Their
-# other orderings remain, including those after resources that were on the lost node. In Pacemaker's recorded
-# transitions, every start waits for every fencing.
+# A restart in place need not wait until another node is fenced. The functions below decide which starts and promotions
+# are exempt from that wait.
+#
+# A lost node is fenced because it may still run what is started elsewhere. That does not apply to a service that was
+# active on a healthy node and is certainly not active on the lost one. An unknown state counts as "may run". The
+# executor checks again just before the start, using its own observations (`core/executor/activity`).
+#
+# An exempt action keeps its other orderings, including those after resources that were on the lost node. In Pacemaker's
+# recorded transitions, every start waits for every fencing.
 
 # The role that the resource must already have, by task.
 _MINIMUM_CURRENT_ROLE = {"start": Role.STARTED, "promote": Role.PROMOTED}

@@ -1,11 +1,15 @@
 """Fits the operations that are already in flight (`facts/in_flight`) into a new transition.
 
-An in-flight operation is "adopted" when an action of the new graph is marked as being that operation; the controller
-then waits for it instead of requesting it again.
+Terms:
+- adopted: an action of the new graph is marked as being the in-flight operation. The controller then waits for that
+  operation instead of requesting it again.
+- lasting: an in-flight start or promotion whose resource stays in place in the new transition.
+- reverted: treated as not done yet.
+- awaited: an in-flight operation of an unmanaged resource. Of that resource's actions, only this one stays in the
+  graph.
 
-A start or promotion first counts as done. If the resource stays in place, the operation is "lasting", and a second
-scheduler pass reverts it, which means treating it as not done yet, so that later actions wait for it. An operation of
-an unmanaged resource is "awaited": only that action stays in the graph.
+In the first scheduler pass, an in-flight start or promotion counts as done. If it turns out to be lasting, a second
+pass reverts it, so that later actions wait for it.
 """
 
 from __future__ import annotations

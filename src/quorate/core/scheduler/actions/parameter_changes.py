@@ -58,6 +58,7 @@ def _check_resource(
     entries: list[Operation],
 ) -> None:
     if rsc.removed:
+        # a removed resource is "sought" if it may still run there and must be probed first
         if (rsc.top.kind is not ResourceVariant.CLONE or rsc.top.unique) and not is_sought(ws, rsc, node):
             schedule_cleanup(ws, rsc, node, False)
         return

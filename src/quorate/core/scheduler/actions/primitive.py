@@ -28,6 +28,7 @@ from . import fencing, in_flight, recurring
 from .parameter_changes import schedule_cleanup
 
 # One-letter names of the roles, to keep the table below readable.
+# Unknown, Stopped, stArted, uNpromoted, Promoted
 U, S, A, N, P = Role.UNKNOWN, Role.STOPPED, Role.STARTED, Role.UNPROMOTED, Role.PROMOTED
 # The next role on the way to a target role: NEXT_ROLE[current][target].
 NEXT_ROLE = (
@@ -63,7 +64,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.next_role is Role.UNKNOWN:
         set_next_role(rsc, Role.STOPPED if rsc.assigned is None else Role.STARTED, "default")
     current_node, active_count, clean_count = active_node(rsc)
-    for node in rsc.dangling:
+    for node in rsc.dangling:  # the sources of completed migrations that still need a stop
         _stop_dangling_migration(ws, rsc, node)
     is_moving = can_migrate = need_stop = need_promote = False
     if (
@@ -77,6 +78,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         need_stop = True
     is_multiply_active = False
     if (
+        # `partial_source` and `partial_target` are set while a live migration is in progress
         rsc.partial_source is not None
         and rsc.partial_target is not None
         and can_migrate
@@ -112,6 +114,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         elif rsc.next_role is Role.PROMOTED:
             need_promote = True
     elif rsc.blocked:
+        # no stop if the resource is blocked because its node left the cluster while running it
         need_stop = holding_node(ws, rsc) is None
     elif rsc.role > Role.STARTED and current_node is not None and rsc.assigned is not None:
         if not start_action(ws, rsc, rsc.assigned, True).optional:

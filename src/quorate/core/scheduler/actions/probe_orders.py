@@ -31,6 +31,7 @@ def order_probes(ws: WorkingSet) -> None:
     for rsc in ws.resources:
         _order_probes_before_restarts(ws, rsc)
     _order_probes_like_stops(ws)
+    # "doubted" lists the resources that may be running although their history was cleared
     if is_quorate_cib(ws) and "doubted" in ws.extra:
         _order_refresh_probes(ws, ws.extra["doubted"])
 

@@ -84,7 +84,7 @@ def probe_clone(ws: WorkingSet, clone: Resource, node: Node) -> bool:
 
 
 def _should_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    if is_sought(ws, rsc, node):
+    if is_sought(ws, rsc, node):  # a removed resource that may still run on the node
         return True
     if rsc.removed or node.index in rsc.known_on or not ws.enable_startup_probes:
         return False

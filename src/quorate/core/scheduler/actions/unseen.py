@@ -1,10 +1,11 @@
-"""Schedules actions for "unseen" resources, whose agent has only failed on a node since it booted (`facts/unseen`).
+"""Schedules actions for "unseen" resources. A resource is unseen on a node if its agent has only failed there since the
+node booted (`facts/unseen`).
 
 The state of such a resource on that node is in doubt, so it is stopped there once. If the stop fails too, it is probed
 again periodically, because what the agent needs may have come up since.
 
-These actions are not ordered with any others, and instances elsewhere are not notified of them. Whatever they unblock
-is scheduled when they have completed (`RESOLVES_NEVER_SEEN`).
+These actions are not ordered with any others, and instances elsewhere are not notified of them. They carry the meta
+attribute `RESOLVES_NEVER_SEEN`, so that whatever they unblock is scheduled when they have completed.
 """
 
 from __future__ import annotations

@@ -241,6 +241,7 @@ def _changes_with_roles(rsc: Resource) -> bool:
 
 
 def _gather_this_with(rsc: Resource, origin: Resource, colocations: list[Colocation]) -> None:
+    """Add the "this with" colocations of `rsc` that apply to `origin`, the resource for which the list is being built."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         if rsc is origin:
             colocations += rsc.this_with
@@ -274,6 +275,7 @@ def _gather_this_with(rsc: Resource, origin: Resource, colocations: list[Colocat
 
 
 def _gather_with_this(rsc: Resource, origin: Resource, colocations: list[Colocation]) -> None:
+    """Add the "with this" colocations of `rsc` that apply to `origin`, the resource for which the list is being built."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         if rsc is origin:
             colocations += rsc.with_this

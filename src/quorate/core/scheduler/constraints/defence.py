@@ -1,12 +1,14 @@
 """Decides which resources are not started in a two-node cluster without split-brain protection (a "defence").
 
 `core/manager/safety` sets `two-nodes-without-defence=refused` when there is neither fencing nor an arbiter (an external
-tie-breaker). Until the operator accepts the risk of running twice, resources that must run on only one node are refused
-(`new_actions`).
+tie-breaker). Until the operator accepts the risk of running a resource twice, resources that must run on only one node
+are "refused": `new_actions` makes their starts and promotions unrunnable.
 
 Resources behind a lock are exempt. `ocf:quorate:lock` runs on one node at a time, whether or not the nodes can see each
-other. So does a resource that is mandatorily ordered after it and colocated with it, the later members of its group,
-and anything that depends on one of those in the same way.
+other. The same is then true of:
+- a resource that is mandatorily ordered after the lock and colocated with it;
+- the later members of the lock's group;
+- anything that depends on one of those in the same way.
 """
 
 from __future__ import annotations

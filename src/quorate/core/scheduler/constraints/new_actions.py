@@ -88,6 +88,7 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
     """Set the action's runnable flag according to the state of its node and the cluster."""
     if action.flags & PSEUDO:
         return
+    # `refused`: exclusive resources in a cluster without split-brain protection (see `defence`)
     if rsc.index in ws.refused and _is_exclusive_activation(action, rsc):
         action.flags &= ~RUNNABLE
         action.reason = "two-nodes-without-defence=refused"

@@ -1,9 +1,13 @@
 """Applies what the operation histories show: where a resource counts as active, which nodes are banned, and what must
 be stopped or fenced.
 
-`status.py` puts three sets of node indexes into `ws.extra`. "holding" nodes left the cluster while resources were
-running there. "awaited" nodes are holding nodes that may be about to return. "joining" nodes are rejoining the cluster
-right now.
+`status.py` puts three sets of node indexes into `ws.extra`:
+- "holding" nodes left the cluster while resources were running there.
+- "awaited" nodes are holding nodes that may be about to return.
+- "joining" nodes are rejoining the cluster right now.
+
+Actions cannot be created yet at this stage. The required ones are queued in `ws.early_actions`, as (task, resource,
+node, detail).
 """
 
 from __future__ import annotations

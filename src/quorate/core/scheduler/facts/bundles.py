@@ -135,6 +135,7 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
     for replica in info.replicas:
         if replica.remote is not None:
             replica.remote.container = replica.container
+            # a container's "fillers" are the resources that run inside it
             if replica.remote not in replica.container.fillers:
                 replica.container.fillers.append(replica.remote)
 

@@ -132,7 +132,7 @@ def _link_container(ws: WorkingSet, rsc: Resource) -> None:
         container = ws.resource_by_id.get(name)
         if container is not None and container is not rsc:
             rsc.container = container
-            container.fillers.append(rsc)
+            container.fillers.append(rsc)  # a container's "fillers" are the resources that run inside it
 
 
 def _add_guest_connection(ws: WorkingSet, connection: etree._Element) -> None:

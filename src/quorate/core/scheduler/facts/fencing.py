@@ -59,6 +59,7 @@ def _is_dangling_guest(node: Node) -> bool:
         node.is_remote_or_guest
         and node.remote_resource is not None
         and node.remote_resource.container is None
+        # the connection was removed from the configuration, and had run inside a container
         and node.remote_resource.removed_filler
     )
 
@@ -69,7 +70,7 @@ def _record_fencing(ws: WorkingSet, node: Node, reason: Said, priority_delay: bo
     if ws.can_create_actions:
         fence_action(ws, node, None, True, reason, priority_delay)
     else:
-        ws.early_actions.append(("fence", None, node, ""))
+        ws.early_actions.append(("fence", None, node, ""))  # queued until actions can be created
     if priority_delay:
         ws.extra.setdefault("priority_delay", set()).add(node.index)
 

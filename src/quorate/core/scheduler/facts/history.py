@@ -5,9 +5,15 @@ The entries of a resource's history on a node are processed in the order in whic
 role, and a failed one may escalate the on-fail recovery (ban, stop, fencing, ...). `apply_history` then records the
 outcome in the working set.
 
-A resource is "unseen" on a node if its agent has only failed there since the node booted (`unseen.py`). A node is
-"holding" if it left the cluster while resources were running there. `ws.extra["doubted"]` lists resources that may be
-running although their history was cleared, and that await a probe.
+Terms:
+- unseen: a resource is unseen on a node if its agent has only failed there since the node booted (`unseen.py`).
+  `ws.extra["doubts"]` holds such histories until they are unpacked.
+- doubted: `ws.extra["doubted"]` lists resources that may be running although their history was cleared, and that await
+  a probe.
+- sought: marked as having to be probed on the node.
+- holding: a node that left the cluster while resources were running there.
+- filler: a resource that runs inside a container resource.
+- masked probe: a probe which reports that the resource cannot run on the node. That does not count as a failure.
 """
 
 from __future__ import annotations

@@ -86,8 +86,8 @@ class MigrationReader:
         return source, target
 
     def on_migrate_to_succeeded(self, op: Operation) -> None:
-        """Handle a successful migrate_to. Depending on the target's history, the migration is dangling, partial or
-        failed.
+        """Handle a successful migrate_to. Depending on the target's history, the migration is dangling (complete except
+        for the stop on the source), partial (still in progress) or failed.
         """
         ws, rsc = self.ws, self.rsc
         endpoints = self._source_and_target(op)

@@ -111,6 +111,7 @@ def is_guest_being_probed(ws: WorkingSet, node: Node) -> bool:
     would restart everything that runs there.
     """
     connection = node.remote_resource
+    # "doubted" lists the (node index, resource) pairs whose history was cleared and that await a probe
     if connection is None or connection.container is None or "doubted" not in ws.extra or not is_quorate_cib(ws):
         return False
     parts = (connection, connection.container)

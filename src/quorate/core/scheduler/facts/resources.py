@@ -201,6 +201,7 @@ def unpack_resource(
     if kind is ResourceVariant.PRIMITIVE and parent is None and not removed:
         connection = _guest_connection_xml(ws, expanded_element)
         if connection is not None:
+            # connections to guest nodes, which are unpacked after the configured resources
             ws.extra.setdefault("implied", []).append(connection)
     return rsc
 

@@ -88,7 +88,7 @@ def _unpack_state(ws: WorkingSet, element: etree._Element) -> Node | None:
         node.remote_was_fenced = parse_score_integer(element.get("node_fenced") or "0") > 0
         return node  # Its attributes are read once the state of its connection is known.
     node.unclean = False
-    node.unseen = False
+    node.unseen = False  # whether the node was never seen; not the "unseen" resources of `facts/unseen`
     _read_transient(ws, node, element)
     _apply_standard_attributes(ws, node)
     _determine_online(ws, node, element)

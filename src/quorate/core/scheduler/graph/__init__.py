@@ -144,6 +144,7 @@ class _GraphBuilder:
     def _is_invalid(self, action: Action, relation: Relation) -> bool:
         first = relation.action
         host = action.rsc
+        # `fillers` are the resources that run inside this one
         if host is not None and host.fillers and first.rsc is not None and not relation.flags & GUEST_ALLOWED:
             node = first.node
             connection = node.remote_resource if node is not None else None

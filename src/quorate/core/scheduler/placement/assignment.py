@@ -242,6 +242,7 @@ def _apply_this_with(ws: WorkingSet, constraint: Colocation, rsc: Resource) -> N
     primary = constraint.primary
     if primary.provisional:
         assign(ws, primary)
+    # `ws.ledger` records the cause of each score change, if that was requested
     previous_scores = None if ws.ledger is None else dict(rsc.allowed)
     apply_colocation(ws, rsc, primary, constraint, True)
     if saved_scores is not None and not any_available(ws, rsc.allowed):
@@ -314,7 +315,7 @@ def _on_connection_assigned(ws: WorkingSet, rsc: Resource) -> None:
         return
     if rsc.assigned is not None and rsc.next_role is not Role.STOPPED:
         remote_node.online = True
-        if remote_node.unseen:
+        if remote_node.unseen:  # the node was never seen
             remote_node.unclean = False
     else:
         remote_node.shutdown = True

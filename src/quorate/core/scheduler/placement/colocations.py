@@ -340,5 +340,6 @@ def add_dependent_scores(ws: WorkingSet, constraint: Colocation, target: Resourc
     if merged_scores is not None:
         previous_scores = target.allowed
         target.allowed = merged_scores
+        # the ledger records the cause of each score change, if that was requested
         if ws.ledger is not None:
             ws.ledger.record_changes(target, Cause.COLOCATION, constraint, previous_scores)

@@ -266,10 +266,12 @@ def apply_fail_limits(ws: WorkingSet) -> None:
                 banned_rsc.reasons.append(Reason(Cause.FAIL_COUNT, rsc.id, node.index, -INFINITY))
 
 
-# The rest handles "unseen" resources (`facts/unseen`), which may be running on just one node, where the agent has only
-# failed since boot and the stop fails too. Usually a daemon or a mount is not ready yet, so the agent is given time,
-# and the resource is not started anywhere meanwhile. If the agent keeps failing and another node could run the
-# resource, the node is fenced, as after any failed stop. At most one node is fenced for one resource.
+# The rest handles "unseen" resources (`facts/unseen`). The agent of such a resource has only failed on a node since
+# that node booted, and its stop fails too. That node may be the only one where the resource runs.
+#
+# Usually a daemon or a mount is not ready yet, so the agent is given time, and the resource is not started anywhere
+# meanwhile. If the agent keeps failing and another node could run the resource, the node is fenced, as after any failed
+# stop. At most one node is fenced for one resource.
 
 
 def fence_for_unseen_resources(ws: WorkingSet) -> None:

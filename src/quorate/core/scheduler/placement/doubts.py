@@ -145,8 +145,9 @@ def _may_fence(ws: WorkingSet, doubt: UnseenResource) -> bool:
 def _must_fence(ws: WorkingSet, doubt: UnseenResource, doubts: list[UnseenResource]) -> bool:
     """Return whether the doubt must be resolved by fencing now.
 
-    Fencing that loses quorum stops all services until the node has rebooted. It is the last resort, used only for a
-    service that is on hold and only if fencing a single node releases it.
+    If fencing would cost the cluster its quorum, all services would stop until the node has rebooted. Such fencing is
+    the last resort. It is used only for a service that is on hold, and only if fencing a single node releases that
+    service.
     """
     if doubt.node.shutdown:
         return True

@@ -170,8 +170,8 @@ def _assign_early(
     max_per_node: int,
     remaining_count: int,
 ) -> bool:
-    """Assign an instance to its current node if that node would get one of the `remaining_count` instances. Return
-    whether it did.
+    """Assign an instance to its current node, if that node would get one of the `remaining_count` instances anyway.
+    Return whether the instance was assigned.
     """
     score = instance.allowed.get(current_host.index)
     if score is None or score < 0 or not node_available(current_host):

@@ -1,10 +1,15 @@
 """The scheduler's data model: the CIB's configuration and status, unpacked into nodes, resources, tickets and failures.
 
-`unpack` fills a `WorkingSet` from a CIB. The status display renders it in that state; the scheduler continues and
-writes its decisions (assignments and actions) into the same objects. This module makes no decisions itself.
+`unpack` fills a `WorkingSet` from a CIB. The status display renders the working set at that point. The scheduler goes
+further, and writes its decisions (assignments and actions) into the same objects. This module makes no decisions
+itself.
 
-Nodes are referred to by `Node.index`, their position in `WorkingSet.nodes`. Placement scores are a `dict[node index,
-score]`. A node that is missing from such a table was never allowed, as happens in asymmetric clusters.
+Nodes are referred to by `Node.index`, their position in `WorkingSet.nodes`. Placement scores are a
+`dict[node index, score]`. A node that is missing from such a table was never allowed, as happens in asymmetric
+clusters.
+
+A `Said` is a message for the user: either a message code with its fields, which is translated when it is shown, or
+plain text. `msgspec.field(name=...)` gives a field's serialized name; the code uses only the attribute name.
 """
 
 from __future__ import annotations
@@ -179,7 +184,9 @@ class BundleInfo(msgspec.Struct, eq=False, kw_only=True):
     settings: dict[str, str] = msgspec.field(default_factory=dict)
     control_port: str | None = None
     has_quorate_daemon: bool = msgspec.field(
-        default=False, name="has_our_daemon"
+        # True if the containers run `quorate remote`, quorate's remote-node daemon.
+        default=False,
+        name="has_our_daemon",
     )  # The containers run `quorate remote`.
     add_host: bool = True
     ports: list[dict[str, str]] = msgspec.field(default_factory=list)
@@ -196,15 +203,19 @@ class CloneInfo(msgspec.Struct, eq=False, kw_only=True):
     interleave: bool = False
     ordered: bool = False
     clone_min: int = 0
+    # The number of instances created so far, which is also the next instance number.
     created_instance_count: int = msgspec.field(default=0, name="anonymous_numbers_made")
+    # The element of the cloned resource, from which each instance is unpacked.
     child_xml: etree._Element | None = None
+    # The number of instances that this run has chosen for promotion.
     promoted_count: int = msgspec.field(default=0, name="promoted_now")
     stop_notifier: Any = None
     start_notifier: Any = None
     demote_notifier: Any = None
     promote_notifier: Any = None
+    # Constraints on the promoted role have been applied to the instances' ranks.
     added_promoted_constraints: bool = False
-    added_promotion_scores: bool = False
+    added_promotion_scores: bool = False  # Promotion scores have been added to the instances' node scores.
 
 
 class ConfiguredOperation(msgspec.Struct, eq=False):
@@ -261,16 +272,18 @@ class Resource(msgspec.Struct, eq=False):
     migratable: bool = False
     failed: bool = False
     failure_ignored: bool = False
-    stop_on_failure: bool = False  # "stop if fail": was stopped by on-fail=stop
+    # The resource must be stopped because it has failed (Pacemaker's "stop if failed" flag).
+    stop_on_failure: bool = False
     start_pending: bool = False
     is_fencing_device: bool = False
     is_unfencing_device: bool = False
     is_remote_connection: bool = False
-    removed_filler: bool = False  # It is no longer configured, and ran inside a container.
+    # It is no longer configured, and was a filler: it ran inside a container resource.
+    removed_filler: bool = False
     exclusive_discovery: bool = False
     # With `multiple-active=stop_unexpected`, only the instances on other nodes than the assigned one are stopped.
     stop_unexpected: bool = False
-    use_container_ip: bool = False
+    use_container_ip: bool = False  # Set for the container resource of a bundle's replica.
     reload: bool = False  # A reload is scheduled.
 
     # status
@@ -294,7 +307,8 @@ class Resource(msgspec.Struct, eq=False):
     dangling: list[Node] = msgspec.field(default_factory=list)
     # The resource that contains this one, as a VM contains its guest connection.
     container: Resource | None = None
-    fillers: list[Resource] = msgspec.field(default_factory=list)  # resources inside this one
+    # The resources whose `container` is this one.
+    fillers: list[Resource] = msgspec.field(default_factory=list)
     operations: list[Operation] = msgspec.field(default_factory=list)
     # The failed history entries, for tools.
     failures: list[Operation] = msgspec.field(default_factory=list)
@@ -342,6 +356,7 @@ class Resource(msgspec.Struct, eq=False):
 
     @property
     def top_with_bundle(self) -> Resource:
+        """The outermost ancestor, which may be a bundle, or the resource itself."""
         rsc = self
         while rsc.parent is not None:
             rsc = rsc.parent
@@ -383,7 +398,7 @@ class Message(msgspec.Struct, kw_only=True):
 
     level: str  # "error", "warning", "info"
     code: str  # A stable identifier.
-    said: Said  # The localized message, or plain text if it comes from `model`.
+    said: Said  # The message itself: translatable, or plain text if it comes from the `model` package.
     object_id: str | None = msgspec.field(default=None, name="place")  # The ID of the object that the message is about.
 
     @property
@@ -473,12 +488,13 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     fence_actions: dict[str, Action] = msgspec.field(default_factory=dict)
     # Caches and intermediate results of individual stages, by name.
     extra: dict[str, Any] = msgspec.field(default_factory=dict)
-    # The cluster has two nodes and neither fencing nor an arbiter (tie-breaker), so no exclusive resource is started
-    # (`defence`).
+    # The cluster has two nodes and neither fencing nor an arbiter (an external tie-breaker). Resources that must run on
+    # only one node are therefore not started. See `constraints/defence`.
     undefended: bool = False
     # Indexes of the resources that are not started for that reason.
     refused: set[int] = msgspec.field(default_factory=set)
-    # (clone, node) pairs where an instance would wait forever (`futility`).
+    # (clone, node) pairs. The clone is banned from the node, because an instance there would wait forever for its
+    # start. See `graph/futility`.
     futile_bans: tuple[tuple[str, str], ...] = ()
     # The starts and promotions that are withheld because the resource's state on another node is in doubt. The key is
     # (resource ID, "start" or "promote"). See `placement/doubts`.

@@ -12,7 +12,7 @@ from quorate.model.values import INFINITY
 
 
 class Cause(enum.IntEnum):
-    """The kind of constraint, option or state that led to a decision."""
+    """The kind of constraint, option or state that led to a decision. A "subject" below is `Reason.subject`."""
 
     LOCATION = 1  # subject: the constraint's id
     COLOCATION = 2

@@ -112,28 +112,36 @@ FIRST_IMPLIES_THEN: Final = 2
 THEN_IMPLIES_FIRST: Final = 4
 PROMOTED_THEN_IMPLIES_FIRST: Final = 8
 UNRUNNABLE_FIRST_BLOCKS: Final = 0x10
+# Orders the start of a bundle's container before the probe of its remote connection. Like `UNRUNNABLE_FIRST_BLOCKS`,
+# unless the container is already running.
 NESTED_REMOTE_PROBE: Final = 0x20
 FIRST_IMPLIES_SAME_NODE_THEN: Final = 0x40
 FIRST_IMPLIES_THEN_GRAPHED: Final = 0x80
 THEN_IMPLIES_FIRST_GRAPHED: Final = 0x100
 ASYMMETRIC: Final = 0x200
 IF_ON_SAME_NODE: Final = 0x400
+# Like `IF_ON_SAME_NODE`, but the target node of a live migration is considered too.
 IF_ON_SAME_NODE_OR_TARGET: Final = 0x800
 IF_REQUIRED_ON_SAME_NODE: Final = 0x1000
 GUEST_ALLOWED: Final = 0x2000  # An action inside a guest may be ordered before the guest's container.
 INTERMEDIATE_STOP: Final = 0x4000  # `first` is the stop of a restart, and is required if `then` is.
+# `first` is unrunnable unless `then` is runnable and migratable. If `then` is required, so is `first`.
 UNMIGRATABLE_THEN_BLOCKS: Final = 0x8000
+# `first` counts towards the minimum number of runnable predecessors that `then` needs.
 MIN_RUNNABLE_FIRST: Final = 0x10000
-THEN_CANCELS_FIRST: Final = 0x20000
-SERIALIZE: Final = 0x40000
+THEN_CANCELS_FIRST: Final = 0x20000  # If `then` is required, `first` becomes optional.
+SERIALIZE: Final = 0x40000  # The ordering comes from a constraint with `kind="Serialize"`.
+# If `first` is unrunnable, `then` becomes a real action instead of part of a live migration.
 IF_FIRST_UNMIGRATABLE: Final = 0x80000
 # The ordering is ignored if the first action is part of a live migration.
 UNLESS_FIRST_MIGRATES: Final = 0x100000
 
 
 class Hold(enum.IntEnum):
-    """How strictly a start or promotion is blocked while the service's state on another node is in doubt
-    (`placement/doubts`).
+    """How strictly a start or promotion is blocked while the service's state on another node is in doubt.
+
+    The state is in doubt if the agent has only failed on that node since boot, so that an instance may be running there
+    unnoticed. See `placement/doubts`.
     """
 
     NONE = 0

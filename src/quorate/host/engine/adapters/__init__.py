@@ -54,10 +54,10 @@ class Link(Protocol):
         """
 
     def adopt(self, following: Link) -> bool:
-        """Take on the settings of `new_link`, an unopened link that was built from the new settings.
+        """Take on the settings of `following`, an unopened link that was built from the new settings.
 
         Return False if the new link needs its own socket. What was valid under the old settings stays valid until
-        `finish_reconfiguration` is called.
+        `settle` is called.
         """
 
     def settle(self) -> None:

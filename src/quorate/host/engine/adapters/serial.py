@@ -179,6 +179,9 @@ class SerialLink:
         return peer == self._peer
 
     def adopt(self, following: Link) -> bool:
+        """Take on the name of `following`, an unopened link with the new settings. Return False if anything else
+        differs.
+        """
         if not isinstance(following, SerialLink):
             return False
         if (following._device, following._peer, following._baud) != (self._device, self._peer, self._baud):
@@ -187,6 +190,7 @@ class SerialLink:
         return True
 
     def settle(self) -> None:
+        """Finish a settings change. A serial link keeps nothing of the old settings, so there is nothing to do."""
         pass
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:

@@ -144,6 +144,7 @@ class SharedLink(UdpLink):
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         """Send the datagrams once to the group if they are for all peers, and otherwise to each peer."""
+        # `_ways` has the destination addresses of every peer
         if self._socket is None or self._ways.keys() != frozenset(peers):
             return super().send(peers, datagrams, priority)
         try:

@@ -98,7 +98,7 @@ class UdpLink:
         self.number = number
         self._node = node
         self._port = port
-        self._own = addresses[node]
+        self._own = addresses[node]  # this node's address
         self._peers = {peer: (address, port) for peer, address in addresses.items() if peer != node}
         self._senders = {address: peer for peer, (address, _) in self._peers.items()}
         # by peer: the current (address, port), then previous ones
@@ -153,9 +153,7 @@ class UdpLink:
         return self._own if self._peers else ""
 
     def sender_at(self, address: str) -> int | None:
-        """Return the peer that has this address. Until `finish_reconfiguration` is called, previous addresses count
-        too.
-        """
+        """Return the peer that has this address. Until `settle` is called, previous addresses count too."""
         peer = self._senders.get(address)
         return (
             peer if peer is not None else next((former for former in self._ways if self.is_from(former, address)), None)
@@ -165,6 +163,9 @@ class UdpLink:
         return any(address == peer_address for peer_address, _ in self._ways.get(peer, ()))
 
     def adopt(self, following: Link) -> bool:
+        """Take on the settings of `following`, an unopened link with the new settings. Return False if it needs its own
+        socket.
+        """
         if not isinstance(following, UdpLink) or self._socket_of() != following._socket_of():
             return False
         self.name = following.name
@@ -179,6 +180,7 @@ class UdpLink:
         return (self.kind, self._own, self._port)
 
     def settle(self) -> None:
+        """Finish a settings change: forget the peers' previous addresses."""
         self._ways = {peer: (destination,) for peer, destination in self._peers.items()}
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:

@@ -37,6 +37,7 @@ def begun(text: str) -> str:
     return text[:1].upper() + text[1:] if text.split(" ", 1)[0].isalpha() else text
 
 
+# The format specs that templates can use, as in `{names:listed}`.
 FORMATS: Mapping[str, Callable[[Any], str]] = {
     "listed": listed,
     "several": several,

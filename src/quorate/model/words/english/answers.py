@@ -1,4 +1,8 @@
-"""Reasons for rejecting an answer to an alert, or a command about a node that is still alive."""
+"""Reasons for rejecting an answer to an alert, or a command about a node that is still alive.
+
+An alert about a lost node contains signed tokens, and an operator answers by sending one of them back. In the messages
+about a living node, {sign} is the evidence that it is alive.
+"""
 
 from __future__ import annotations
 

@@ -1,12 +1,17 @@
-"""The effects of a change to the cluster's settings, and the reasons for refusing one."""
+"""The effects of a change to the cluster's settings, and the reasons for refusing one.
+
+Commands such as `quorate node`, `quorate link`, `quorate arbiter` and `quorate set` print them. An arbiter is a third
+party, such as a lock service, that may have votes. {what} is the kind of a setting (such as node, link or arbiter), and
+{former} is a previous value. Format specs such as {names:several} or {names:is|are} are explained in `model.words`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "lines": "{sentences:lines}",
-    "mistake": "{where} {problem}",
+    "lines": "{sentences:lines}",  # several errors, one per line
+    "mistake": "{where} {problem}",  # an error, after the setting that it concerns
     "unknown": "there is no {what} {name}; {there}",
     # Inserted into "unknown" as {there}.
     "did-you-mean": "did you mean {name}?",
@@ -42,7 +47,7 @@ SENTENCES: Mapping[str, str] = {
     "link-value": "link {link}, {name}: {former} -> {value}",
     "link-removed": "link {link} is removed",
     "arbiter-added": "arbiter {arbiter} is added ({kind})",
-    "arbiter-fresh": (
+    "arbiter-fresh": (  # a new arbiter that cannot vote yet
         "{arbiters:listed} {arbiters:grants|grant} nothing right after {arbiters:its|their} own start, until all "
         "earlier leases have expired: that vote is missing until then. `quorate arbiters --try` shows the answer"
     ),

@@ -1,6 +1,12 @@
 """Descriptions of the cluster's state, its problems and its incidents, for the status summary and the console.
 
-The messages have no final full stop.
+`core/doctor` creates most of them. {name} and {names} are resources, and {node} and {nodes} are nodes. {others} are
+further nodes or resources. A key with "twice" is about a resource that runs on several nodes although it must run on
+one. An arbiter is a third party, such as a lock service, that helps to decide which partition may continue. A promise
+is a node's guarantee to self-fence within a stated time when it is cut off.
+
+Some entries are fragments that are inserted into other messages. The messages have no final full stop. Format specs
+such as {names:several} or {names:is|are} are explained in `model.words`.
 """
 
 from __future__ import annotations
@@ -17,6 +23,7 @@ SENTENCES: Mapping[str, str] = {
     "scheduler-fails": "The scheduler is failing on {node}",
     "stopped-all": "All services are stopped, because stop-all-resources is set",
     "down": "{names:several} {names:is|are} down",
+    # {part} is the member of {name} that has failed
     "down-part": "{name} is down: {part} does not run on any node",
     "down-lost": "{nodes:several} {nodes:is|are} lost, and {names:several} {names:is|are} down",
     "down-here": "{names:several} {names:does|do} not run in this partition",
@@ -51,6 +58,7 @@ SENTENCES: Mapping[str, str] = {
     # These two introduce a command.
     "if-over": "If the maintenance is finished:",
     "if-unwanted": "If that is no longer wanted (the service may then move at once):",
+    # the remedy for "stuck"
     "end-it": "Check what still runs there and stop it by hand, then run `crm resource cleanup {name}`",
     "ended-twice": (
         "The cluster now {ends}. If the data matters, keep {name} stopped: `crm resource stop {name}`. Stop any "
@@ -63,6 +71,7 @@ SENTENCES: Mapping[str, str] = {
         "The cluster takes no action, because {name} is not managed: stop one instance by hand, then check the data"
     ),
     "left-twice": "The cluster takes no action (multiple-active): stop one instance by hand, then check the data",
+    # this and the next two are remedies for an offline node
     "bring-back": "Power on {nodes:several}, or start quorate there",
     "bring-back-left": (
         "{nodes:It has|They have} left the cluster and not rejoined. If the maintenance is finished, start "
@@ -77,7 +86,7 @@ SENTENCES: Mapping[str, str] = {
     "{nodes:its|their} services stay down",
     "no-ticket": "{names:several} {names:does|do} not run here, because this site does not hold the ticket {tickets:listed}",
     "on-other-site": "On the other site, check whether it holds the ticket:",
-    "nothing-unfenced": (
+    "nothing-unfenced": (  # a new cluster that has neither services nor a fence device
         "No services are configured yet. Configure a fence device first: without one, no service starts"
     ),
     "in-part": "{name} runs without {parts:listed}, which an administrator has stopped",
@@ -86,13 +95,15 @@ SENTENCES: Mapping[str, str] = {
         "If it only needs more time, give its start a longer timeout (`quorate doctor` there shows how), and clean "
         "up the failure"
     ),
+    # inserted into "failed-before" as {barred}
     "barred": ". Until that is cleaned up, no failover to {nodes:several} is possible",
+    # This and the following entries add a cause, a duration or a command to another message ({problem}, {said}).
     "because": "{problem}. {why:begun}",
     "since-minutes": "{problem}. This began {minutes} {minutes:minute|minutes} ago",
     "since-hours": "{problem}. This began {hours} hours ago",
     "since-days": "{problem}. This began {days} days ago",
     "see": "{said} (`{command}`)",
-    "then-do": "{said} `{command}`",
+    "then-do": "{said} `{command}`",  # {said} is a condition, such as "if-over"
     "of-one": "{name}: {why}",
     # Short descriptions of a failed operation's result.
     "timed-out": "timed out",
@@ -102,6 +113,7 @@ SENTENCES: Mapping[str, str] = {
     "not-configured": "something is not configured",
     "not-running": "it was not running",
     "exit-code": "exit code {rc}",
+    # This and the following entries explain why a service is down. "It" is the service.
     "no-node": "No node can run services: all are offline, in standby or in maintenance",
     "all-standby": "No node can run services: all are in standby",
     "kept-away": "These constraints ban it from every node: {constraints:several}",
@@ -119,13 +131,13 @@ SENTENCES: Mapping[str, str] = {
         "It is unknown whether {names:several} also {names:runs|run} on {nodes:several}: {names:its monitor "
         "fails|their monitors fail} there{why}"
     ),
-    "as-answered": " ({reason})",
+    "as-answered": " ({reason})",  # inserted into "perhaps-twice" as {why}
     "look-for-second": (
         "Log in to {nodes:several} and check whether {names:several} {names:runs|run} there. If so, stop "
         "{names:it|them} there{here} and check the data. Fix what makes the monitor fail there, then `crm resource "
         "cleanup {name}`"
     ),
-    "but-not-on": ", not on {nodes:or},",
+    "but-not-on": ", not on {nodes:or},",  # inserted into "look-for-second" as {here}
     # The messages that begin with "next-" say what the next failure would cause.
     "next-quorum": (
         "{nodes:several} {nodes:is|are} offline. If one more node is lost, the cluster loses quorum and stops all "
@@ -148,7 +160,7 @@ SENTENCES: Mapping[str, str] = {
         "{names:several}{needed} can run only on {nodes:several}, because {names:it has|they have} failed on "
         "{others:several}"
     ),
-    "needed-by": " (which {names:several} {names:needs|need})",
+    "needed-by": " (which {names:several} {names:needs|need})",  # inserted into "next-failed" as {needed}
     "next-apart": "{names:several} must not run on the same node as {others:several}, and no other node is free. If a node is lost, "
     "{names:several} may stop",
     "next-unready": (
@@ -169,25 +181,28 @@ SENTENCES: Mapping[str, str] = {
     "and-all-run-once": ". All services are running, but none can fail over until that is resolved",
     "and-all-run": ". All services are running",
     "partly": "{names:several} {names:does|do} not run everywhere",
-    "links-down": "{runs}{where}",
+    "links-down": "{runs}{where}",  # {where} is "link-silent" or "links-silent"
     "link-silent": "{nodes:several} {nodes:is|are} unreachable on link {link}{risk}",
     "links-silent": "{count} heartbeat links are down: {paths:several}",
+    # inserted into "link-silent" as {risk}
     "link-needed": ". If {links:link|links} {links:listed} {links:fails|fail} too, {node} loses {nodes:several}, and services may stop",
     "arbiter": "{runs}The arbiter {names:several} {names:does|do} not answer{risk}",
+    # inserted into "arbiter" as {risk}
     "arbiter-needed": ". If a node is lost before it does, the cluster may lose quorum and stop all services",
     "off": "{runs}{nodes:several} {nodes:is|are} not in the cluster",
-    "update": "{what}",
-    "warned": "All services are running. {first:begun}",
+    "update": "{what}",  # {what} describes a rolling update
+    "warned": "All services are running. {first:begun}",  # {first} is the first of the warnings
     "nothing": "The cluster is running. No services are configured yet",
     "none-wanted": "{names:several} {names:is|are} stopped on purpose. No other service is meant to run",
     "well": (
         "All is well: {services} {services:service is running|services are running}, {nodes} {nodes:node is|nodes "
         "are} online"
     ),
+    # This and the following entries describe the state of one service.
     "disabled": "It was stopped by an administrator (target-role)",
     "blocked": "It stays blocked until the failure is cleaned up",
     "failed-there": "{operation} failed on {nodes:several}: {last}{reason}",
-    "last-there": "last on {node}, ",
+    "last-there": "last on {node}, ",  # inserted into "failed-there" as {last}
     "where-unknown": "It may still run on {nodes:listed}, which the cluster cannot reach",
     "nowhere": "It is not running on any node",
     # Questions for the operator, and the buttons that answer them.
@@ -197,11 +212,11 @@ SENTENCES: Mapping[str, str] = {
     "say-now": "Fail over now",
     "say-no": "Do not fail over",
     "say-off": "Yes, {node} is definitely off",
-    # Titles of incidents.
+    # Titles of incidents. {by} is whoever decided. "now" and "no" are the two answers to a question about a failover.
     "incident-lost": "{node} was lost",
     "incident-fenced": "{node} was lost and fenced",
     "incident-fencing": "{node} is lost and is being fenced",
-    "incident-fencing-failed": "{what}",
+    "incident-fencing-failed": "{what}",  # {what} is "lost-unfenced" or "not-fenced"
     "lost-unfenced": "{node} was lost, and its fencing failed",
     "not-fenced": "The fencing of {node} failed",
     "incident-by-hand": "{node} was fenced on request",
@@ -211,7 +226,7 @@ SENTENCES: Mapping[str, str] = {
     "incident-unfenced": "{node} was lost, and is assumed to be off without fencing",
     "incident-failure": "{resource} failed on {node}",
     "was-twice": "{name} was found running on {nodes:listed} at once: its data may be damaged",
-    # Events on an incident's timeline.
+    # Events ("marks") on an incident's timeline.
     "mark-lost": "{node} was lost",
     "mark-fencing": "{by} begins to fence {node} ({action}): {cause}",
     "mark-fenced": "{node} is off, as confirmed by {device}",

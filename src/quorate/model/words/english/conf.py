@@ -1,4 +1,9 @@
-"""Limits of Corosync, and errors in corosync.conf or its key file, followed by the remedies."""
+"""Limits of Corosync, and errors in corosync.conf or its key file, followed by the remedies.
+
+`model/settings/corosync` creates them when it compares corosync.conf with quorate.toml. In keys and texts, "here" means
+corosync.conf and "there" means quorate.toml. {together_ms} is Corosync's token plus consensus. The manager is quorate's
+main daemon.
+"""
 
 from __future__ import annotations
 
@@ -70,11 +75,13 @@ SENTENCES: Mapping[str, str] = {
     "two-node-here": "is 1, and false in quorate.toml: Corosync's quorum acts only as a veto",
     "two-node-there": "is 0, and true in quorate.toml: Corosync's quorum acts only as a veto",
     "two-node-decided": "is not 1: when one node is lost, votequorum stops the other one too, whatever the arbiter or the tie-breaker says",
+    # In this and the next message, "it" is the running Corosync.
     "runs-open": "it runs without encryption (totem.crypto_cipher): anyone on the network could impersonate a node",
     "runs-short": (
         "it loses a peer after {together_ms} ms (token {token} and consensus {consensus}), which is shorter than "
         "the manager can tolerate: token_ms = {token_ms}"
     ),
+    # This and the next two follow the name of Corosync's key file.
     "key-open": "others may read or write it (mode {mode})",
     "key-of-other": "belongs to user {owner}",
     "key-length": "is {size} bytes long, and Corosync accepts {least} to {most}",

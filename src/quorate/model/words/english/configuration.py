@@ -155,6 +155,7 @@ SENTENCES: Mapping[str, str] = {
     "port-or-range": "needs either port or range",
     "one-source": "needs either source-dir or source-dir-root",
     "masters": "has both masters and promoted-max; keep the latter",
+    # This and the next two name a kind of configuration element inside other messages.
     "a-level": "fencing level",
     "a-constraint": "constraint",
     "a-device": "fence device ({parameter})",

@@ -1,4 +1,7 @@
-"""Problems with SELinux, AppArmor and the firewall, each followed by its remedy."""
+"""Problems with SELinux, AppArmor and the firewall, each followed by its remedy.
+
+{module} is SELinux or AppArmor. Except in "for-link", {name} and {names} are processes of quorate.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +9,7 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "outside": "{module} does not confine {names:listed}: {why}",
+    # This and the following reasons are inserted into "outside" as {why}. Each is followed by its remedy.
     "is-off": "confinement is disabled",
     "switch-on": "enable it",
     "not-loaded": "quorate's policy was not loaded at startup",

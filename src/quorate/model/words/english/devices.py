@@ -1,4 +1,9 @@
-"""Problems with the fence devices and fencing levels of a configuration."""
+"""Problems with the fence devices and fencing levels of a configuration, and their remedies.
+
+{device} and {level} are ids in the CIB, and {agent} is a fence agent. A key that begins with "only-" is about an agent
+that cannot stop a node by itself. Format specs such as {names:several} or {names:is|are} are explained in
+`model.words`.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +11,7 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "unfenceable": "node {node} cannot be fenced: {why}; {remedy}",
+    # This and the next five are pairs of {why} and {remedy} for "unfenceable".
     "not-listed": "no device has it in pcmk_host_list or pcmk_host_map",
     "name-it": "name {node} in {option} of a device that can fence it, or give it one of its own",
     "banned": "location constraints keep {devices:row} from every other node",
@@ -19,7 +25,7 @@ SENTENCES: Mapping[str, str] = {
     "ends-nobody": "{devices:row} can confirm a fencing, but does not stop the node",
     "give-one-that-ends": "give {node} a device that powers it off",
     "of-device": "{device}: {what}",
-    "letter-unread": (
+    "letter-unread": (  # an agent that writes a poison pill ("letter") that nothing reads
         "{agent} writes to a disk that only an SBD daemon reads, and none belongs to this cluster. The node would "
         "keep running, so the device is not used; use stonith:fence_quorate_disk with an arbiter of kind disk "
         "(docs/quorum-disk.md)"
@@ -47,7 +53,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-node": "{device}: there is no node {node} (pcmk_host_list, pcmk_host_map); use node names, not addresses",
     "no-time": "{device}: {option}={value} is not a duration; {instead} is used",
-    "monitor-timeout": "the timeout of its monitor operation",
+    "monitor-timeout": "the timeout of its monitor operation",  # inserted into "no-time" as {instead}
     "no-number": "{device}: {option}={value} is not a number; {instead} is used",
     "no-delay": "{device}: {option}: {value} is not a duration, and is treated as no delay",
     "host-check": "{device}: pcmk_host_check={value} must be one of {values:row}",

@@ -1,5 +1,15 @@
 """Messages of the quorum disk: timing advice, damaged slots, the state of the lease, and the outcome of a poison pill.
 
+Terms:
+- quorum disk: a shared disk that acts as an arbiter (a tie-breaker). It grants its vote to one node at a time, as a
+  lease.
+- slot: the part of the disk that one node writes.
+- term: a numbered period of the lease, with one holder. A node *stands* (is a candidate) for a term, and the holder
+  keeps the term by writing a new *claim* regularly.
+- letter: the name of a poison pill in keys, settings and stored texts. The *box* is a node's mailbox for it.
+- lineage, epoch: together the version of a node's configuration.
+- manager: quorate's main daemon.
+
 Arbiter answers and fencing results go into the replicated log, so most of these texts are stored and must never change
 (tests/golden/messages/stored.txt).
 """
@@ -95,14 +105,16 @@ SENTENCES: Mapping[str, str] = {
     "asks": "{node} asks for it",
     "claim": "term {term}, claim {claim}",
     "stale": "{node} was here with epoch {epoch} of lineage {lineage}, newer than epoch {asked_epoch} of lineage {asked_lineage}",
-    "newer-question": "a newer question took its place",
+    "newer-question": "a newer question took its place",  # a question is a request to the arbiter
     "own-node": "{node} must ask on its own node; this is {here}",
     "peer-unknown": "whether {node} writes to the disk is not known yet",
     "peer-silent": "{node} does not write to the disk",
     "peer-lives": "{node} lives on the disk although its heartbeats are gone; {manager}",
+    # this and the next two are inserted into "peer-lives" as {manager}
     "manager-silent": "its manager is silent",
     "sees": "sees {nodes:spaced}",
     "sees-nobody": "sees nobody",
+    # This and the next three say why this node self-fences.
     "being-ended": "this node is being ended by a letter on the disk",
     "letter-by": "a poison pill on the quorum disk, written by node {node}: {cause}",
     "letter": "a poison pill on the quorum disk: {cause}",

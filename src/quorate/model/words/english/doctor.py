@@ -1,6 +1,18 @@
-"""Findings of `quorate doctor`, each followed by its remedies.
+"""Findings of `quorate doctor`, each followed by its remedies. The checks in `core/doctor` create them.
 
-The messages have no final full stop. The caller adds one, or a colon if commands follow.
+Terms:
+- arbiter: a third party, such as a lock service, a quorum disk or a witness, that helps to decide which partition may
+  continue.
+- promise: a node's guarantee to self-fence within a stated time ({off_ms}) when it is cut off from the majority.
+- storage set: a RAID on disks that two nodes (controllers) share. Its home is the preferred controller, and a takeover
+  moves it to the other one.
+- drill: a test failover, or a check that one would work.
+
+In keys, "mend" means fix, "head-start" and "lead" mean the fencing delay, "path" means a heartbeat link, and "card"
+means a NIC. An entry that begins with punctuation or a space is a fragment that is appended to another message.
+
+The messages have no final full stop. The caller adds one, or a colon if commands follow. Format specs such as
+{names:several} or {names:is|are} are explained in `model.words`.
 """
 
 from __future__ import annotations
@@ -11,7 +23,7 @@ SENTENCES: Mapping[str, str] = {
     "correct": "Correct it",
     "leave-to-root": "Make it writable only by root",
     "install-it": "Install it",
-    "as-told": "{text:begun}",
+    "as-told": "{text:begun}",  # another component's message, capitalized
     # Locations of findings.
     "configuration": "configuration (CIB)",
     "all-nodes": "nodes",
@@ -20,7 +32,7 @@ SENTENCES: Mapping[str, str] = {
     "arbiter": "{file}: arbiter {arbiter}",
     "place-on-node": "{node}, {place}",
     "nodes": "{nodes:listed}",
-    "no-fencing": (
+    "no-fencing": (  # This and the following entries are about fencing.
         "No fence device is configured. An unresponsive node cannot be powered off, so it may still be writing; "
         "therefore no service is started, and none would fail over"
     ),
@@ -32,7 +44,7 @@ SENTENCES: Mapping[str, str] = {
         "Once the cluster runs, configure a device for each node. `crm ra list stonith` lists the fence agents, "
         "`crm ra info stonith:KIND` their parameters{instead}"
     ),
-    "or-without-device": (
+    "or-without-device": (  # inserted into the two messages above as {instead}
         ". Your arbiter and watchdogs can replace a fence device: in that case run `crm configure property "
         "stonith-enabled=false`"
     ),
@@ -60,6 +72,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "switch-on": "Fence devices are configured: enable fencing{accept}",
     "configure-and-switch-on": "Configure a device for each node, then enable fencing{accept}",
+    # inserted into the two messages above as {accept}
     "or-accept": " (or accept that services may run twice: `crm configure property {option}={value}`)",
     "node-without-device": (
         "No device can fence {node}: {why}. If it is lost, its services stay down until an operator confirms that "
@@ -79,7 +92,7 @@ SENTENCES: Mapping[str, str] = {
         "{nodes:listed} can be fenced only by {nodes:its|their} own BMC, which shares the node's power supply: if "
         "that fails, fencing fails, and nothing fails over until an operator confirms"
     ),
-    "add-second-way": (
+    "add-second-way": (  # inserted into the next two messages as {other}
         "Or add a fence device with a separate power supply, such as a PDU, as a further level of "
         "fencing_topology. For the first option, you need these lines"
     ),
@@ -138,7 +151,7 @@ SENTENCES: Mapping[str, str] = {
         "Remove the devices' own delays, which override the cluster's fencing delay, and make that longer than a "
         "device needs"
     ),
-    "policy-overrides-arbiter": (
+    "policy-overrides-arbiter": (  # This and the following entries are about quorum, arbiters and links.
         "no-quorum-policy={policy} lets a partition continue that the arbiter has refused, and nothing fences it"
     ),
     "stop-side": "Let the partition without quorum stop",
@@ -174,13 +187,14 @@ SENTENCES: Mapping[str, str] = {
         "both are in the network {network}, so the kernel sends them through one interface, and one switch carries both"
     ),
     "same-card": "both go through the interface {card}, so one cable carries both",
-    "part-links": (
+    "part-links": (  # the remedy for "shared-path": separate the links
         "Give {other} addresses in a network of its own, over another NIC and another switch, or use a serial cable"
     ),
     "arbiter-shares-path": (
         "The arbiter {arbiter} ({hosts:row}) is in the same network as all heartbeat links: one failed switch "
         "takes out both, and then every node stops its services"
     ),
+    # the remedy for "arbiter-shares-path"
     "part-arbiter": "Add a heartbeat link over another network or a serial cable, or reach the arbiter over another network",
     "arbiter-on-each-node": "Each node asks itself at {host}, so the arbiter {arbiter} says yes to both partitions",
     "arbiter-is-node": "The arbiter {arbiter} ({host}) is {node} itself: when {node} is lost, so is the arbiter, and the others stop",
@@ -209,6 +223,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "shorten-token": "Shorten token_ms, or interval_ms and timeout_ms of {arbiter}: the lease must last until it can be renewed",
     "shorten-lease": "Shorten lease_ms of {arbiter}, on all nodes",
+    # {lack} is the problem that the check found
     "cannot-take-over": "{service} could not fail over to {node}, according to a check on {day}: {lack}",
     "check-again": "Fix it, and check again",
     "drill-old": "No failover of {service} has been tested since {day}",
@@ -218,6 +233,7 @@ SENTENCES: Mapping[str, str] = {
         "at a different time when another node is DC"
     ),
     "one-zone": "Set the same time zone on all nodes; a running node picks it up automatically",
+    # The location of a finding about services. The following entries are about services.
     "services": "{names:several}",
     "mend-service": "Fix the cause, then clean up the failure. The node's log has the agent's full output",
     "wait-for-start": "Wait a minute. If it has not started by then, see what the cluster plans",
@@ -251,6 +267,7 @@ SENTENCES: Mapping[str, str] = {
         "does not notice"
     ),
     "add-monitor": "Add a monitor operation",
+    # {lock} is an ocf:quorate:lock resource
     "lock-guards-nothing": "Nothing is ordered after the lock {lock}, so it keeps nothing from running twice",
     "put-lock-first": (
         "Put it first in the group of the resources that must run only once, or order and colocate them after it"
@@ -262,7 +279,7 @@ SENTENCES: Mapping[str, str] = {
     "reboot-on-loss": (
         "Let the node reboot if it has not stopped by then; or shorten the stop timeouts, or raise stop_ms and lease_ms"
     ),
-    "a-node": "a node",
+    "a-node": "a node",  # stands for {node} if a constraint names none
     "move-left": (
         "An earlier `crm resource move` of {resource} is still in effect: {constraint} moves it back to {node} "
         "whenever that node is up"
@@ -286,7 +303,7 @@ SENTENCES: Mapping[str, str] = {
     "see-arbiter-file": (
         "Correct this file's path in quorate.toml, or its permissions; `quorate arbiters --try` asks the arbiter again"
     ),
-    "with-risk": "{what}{risk}",
+    "with-risk": "{what}{risk}",  # a finding, followed by what a further failure would cause
     "see-arbiter": "Check that it runs and can be reached from this node; `quorate arbiters --try` asks it again",
     "wait": "No action is needed unless it persists",
     "look-again": "Wait until that has finished, and run `quorate doctor` again: it may fail",
@@ -294,7 +311,7 @@ SENTENCES: Mapping[str, str] = {
     "node-unhealthy-left": "{node} is not healthy ({names:row})",
     "mend-node": "Check the node's log for the reason, and fix it",
     "mend-or-leave": "Check the node's log for the reason, and fix it. To move services off such a node",
-    "timeout-short": (
+    "timeout-short": (  # {may_ms} is the configured timeout
         "{names:several} {names:has|have} a short timeout: {operation} of {resource} took up to {took_ms:seconds}, "
         "and the timeout is {may_ms:seconds}. With a busy disk it would fail"
     ),
@@ -338,12 +355,13 @@ SENTENCES: Mapping[str, str] = {
     ),
     "decide": "The cluster is waiting for an operator. Decide now",
     "changes-lost": "The cluster continued without configuration changes that {node} had",
-    "look-at-changes": (
+    "look-at-changes": (  # {fork} names the saved copy of those changes
         "If they are needed, `quorate history restore {fork}` brings them back; services may stop or move then. "
         "Review them first"
     ),
     "node-absent": "{nodes:listed} {nodes:is|are} not in the cluster, so nothing can fail over there",
     "nodes-unseen": "{node} does not see {nodes:listed}{held}",
+    # inserted into "nodes-unseen" as {held}
     "perhaps-held": ". It is unknown here whether {names:several} still {names:runs|run} there",
     "look-there": (
         "Check there first (`crm status`): perhaps it is {node} that is cut off, and the others run the services. "
@@ -395,11 +413,11 @@ SENTENCES: Mapping[str, str] = {
     "compare-settings": "Compare the two files, and restart the node with the wrong one",
     "accepted-unknown": "{name!r} is accepted, but there is no such finding",
     "correct-accepted": "Correct it under [doctor], or remove it; `quorate doctor --codes` lists the codes",
-    "set-without-home": (
+    "set-without-home": (  # This and the following entries are about storage sets.
         "The storage set {name} has no home controller, so a takeover is not reported, and it cannot be given back"
     ),
     "give-home": "Set its home controller",
-    "no-claim": (
+    "no-claim": (  # A claim is the resource that takes the disks away from a dead controller.
         "No resource takes the disks away from {node} when it is dead: if it wakes up, it may still write to those "
         "of sets that have not started elsewhere yet"
     ),
@@ -411,7 +429,7 @@ SENTENCES: Mapping[str, str] = {
     "let-claim-go-home": "Let it move back automatically; that interrupts nothing",
     "order-restarts-set": "{name} is Mandatory: {then} is restarted, and its clients wait, whenever {first} moves back",
     "make-optional": "Make it Optional",
-    "front-without-notify": (
+    "front-without-notify": (  # A front is the resource that exports a volume on both controllers.
         "{name} has no notify=true: its instances are not notified of a takeover, and clients get errors"
     ),
     "set-notify": "Enable notifications",
@@ -425,7 +443,8 @@ SENTENCES: Mapping[str, str] = {
         "behind a dead port that long"
     ),
     "look-twice": "Let it check twice within a second",
-    # What stopping, removing or reloading a node would cost.
+    # What stopping, removing or reloading a node would cost. {left} is one of the two entries after "cost", and
+    # {losses} is one of the three after those.
     "cost": "{left}: {losses}",
     "members-left": "after this {members} of {nodes} nodes {members:is|are} left",
     "nobody-left": "after this no node is left",
@@ -437,6 +456,7 @@ SENTENCES: Mapping[str, str] = {
     "reload-costs-quorum": (
         "without {node} the cluster has no quorum for a moment, and services may stop; start the nodes that are offline"
     ),
+    # This and the following entries are about promises and watchdogs.
     "self-fencing": "Without a fence device that answers, a failover takes about {seconds} s. The price: {promises:clauses}",
     "mind-resets": (
         "Nothing, if that suits you. Set a longer failover-time for databases that must stop cleanly, for "

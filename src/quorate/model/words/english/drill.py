@@ -1,6 +1,14 @@
 """Findings of `quorate drill --check`: why a node could not start a service.
 
-`reference` is the node that the checked node is compared with. The messages have no final full stop.
+The check compares a node with a reference node. Common placeholders:
+- {reference}: the node that the checked node is compared with.
+- {name}, {path}: the thing that is compared.
+- {value}: its value on the checked node.
+- {other}: its value on the reference node.
+- {by}: the parameter or file that refers to the thing.
+
+The messages have no final full stop. Format specs such as {names:several} or {names:is|are} are explained in
+`model.words`.
 """
 
 from __future__ import annotations
@@ -9,7 +17,7 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "no-path": "{path} is missing{by}, and {reference} has it",
-    "named-by": " ({by} names it)",
+    "named-by": " ({by} names it)",  # inserted into "no-path" as {by}
     "only-here": (
         "{path} is missing on {reference}, where the service runs, and is needed at its next start there; {node} has it"
     ),
@@ -18,7 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "mode": "{path} has the mode {value}, and {other} on {reference}",
     "owner": "{path} belongs to {value}, and to {other} on {reference}",
     "content": "{path} differs from the copy on {reference}{where}",
-    "from-line": ", first in line {line}",
+    "from-line": ", first in line {line}",  # inserted into "content" as {where}
     "no-package": "the package {name} is not installed; {reference} has {version}",
     "other-version": "the package {name} has version {version}, and {other} on {reference}",
     "other-versions": (
@@ -44,7 +52,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-shell": "the user {name} has the shell {shell}, and {other} on {reference}: an agent that runs programs as this user fails",
     "not-in-group": "the user {name} is not in {groups:listed}, as it is on {reference}",
-    "no-secret": "{value}",
+    "no-secret": "{value}",  # {value} says why a secret parameter is not known on this node
     "account-ended": "the account of the user {name} has expired: see `chage -l {name}`",
     "port-taken": "port {port} ({protocol}) is in use by {program}, and the service needs it",
     "no-module": "the kernel does not support {name}: its module is missing",
@@ -82,6 +90,7 @@ SENTENCES: Mapping[str, str] = {
     "read-only": "the file system of {path} is read-only",
     "test-fails": "`{command}` fails: {text}",
     "agent-refuses": "the agent {agent} rejects its parameters: {text}",
+    # this and the next are inserted as {text} into the two messages above
     "no-end": "it did not finish in time",
     "exit-code": "exit code {code}",
     "no-stage": "the agent's own check was not run, because it could not be isolated from the machine: {why}",

@@ -1,6 +1,10 @@
 """The console's preview of an action and the report of its result.
 
-The messages have no final full stop.
+The "verb-" entries describe one planned action on a resource. {names} are services. An entry that ends in "-seen" is
+for a user from whom ACLs hide part of the cluster.
+
+The messages have no final full stop. Format specs such as {names:several} or {names:is|are} are explained in
+`model.words`.
 """
 
 from __future__ import annotations
@@ -21,7 +25,7 @@ SENTENCES: Mapping[str, str] = {
     "stops": "{names:several} {names:stops|stop}, and no node starts {names:it|them} again",
     "stops-until-back": "{names:several} {names:stops|stop} until {node} is back",
     "cannot-fence": "No device can fence {node}, so this would fail: {why}",
-    "no-device": "no fence device is configured",
+    "no-device": "no fence device is configured",  # inserted into "cannot-fence" as {why}
     "away": "{names:several} {names:is|are} unavailable for about {longest_ms:seconds}",
     "starts": "{names:several} {names:starts|start}",
     "some": "The cluster executes {count} {count:action|actions}. No service is interrupted",
@@ -35,5 +39,6 @@ SENTENCES: Mapping[str, str] = {
     "done": "Done",
     "done-idle": "Done, and the cluster has applied it",
     "done-busy": "Done. The cluster is still applying it",
+    # {left} says how many nodes remain; an arbiter is a third party with a vote
     "kept-by-arbiters": "{left}; quorum is kept with the vote of {arbiters:listed}",
 }

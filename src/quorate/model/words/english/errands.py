@@ -1,4 +1,4 @@
-"""Reasons why a node has not answered a peer request. "It" is that node."""
+"""Reasons why a node has not answered a request of the peer RPC service (`peer_requests`). "It" is that node."""
 
 from __future__ import annotations
 

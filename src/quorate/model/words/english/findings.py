@@ -1,4 +1,15 @@
-"""A one-line description of each finding of `quorate doctor`, for `quorate doctor --codes`."""
+"""A one-line description of each finding of `quorate doctor`, for `quorate doctor --codes`. Each key is the code of a
+finding.
+
+Terms:
+- storage set: a RAID on disks that two nodes (controllers) share. Its home is the preferred controller, and a takeover
+  moves it to the other one.
+- front: the resource that exports a volume of a storage set on both controllers.
+- arbiter: a third party, such as a lock service, that helps to decide which partition may continue.
+- store: quorate's two-node key-value store. It is closed when it accepts no changes.
+- promise: a node's guarantee to self-fence a stated time after its last renewal, which is an answer from a majority of
+  the votes.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,10 @@
-"""Problems with a key file, each followed by its remedies.
+"""Problems with a key file, each followed by its remedies. A problem is printed after the name of the file.
 
-Those about the cluster key can become the exit reason of a remote node or a bundle, so they are stored and must never
-change (tests/golden/messages/stored.txt).
+A key file holds the cluster's keys, or the key of one remote node. A key's epoch is its number, which grows with each
+new key.
+
+The messages about the cluster key can become the exit reason of a remote node or a bundle, so they are stored and must
+never change (tests/golden/messages/stored.txt).
 """
 
 from __future__ import annotations

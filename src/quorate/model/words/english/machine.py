@@ -1,4 +1,8 @@
-"""Problems that `quorate check` finds on a machine, each followed by its remedy."""
+"""Problems that `quorate check` finds on a machine, each followed by its remedy.
+
+A problem is printed after the file, setting or program that it concerns, and "it" refers to that. In keys, "groups" are
+control groups.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ SENTENCES: Mapping[str, str] = {
     "unread": "cannot be read ({error})",
     "correct-place": "correct its permissions or its path",
     "be-root": "run as root",
-    # Inserted as {who} into the three messages after them.
+    # These three are inserted as {who} into the three messages after them.
     "of-user": "belongs to {user}",
     "open-to-all": "is world-writable",
     "open-to-group": "is writable by the group {group}",
@@ -33,8 +37,10 @@ SENTENCES: Mapping[str, str] = {
         "this machine's host name is {here}, but the file says {node}; agents that use the host name may be confused"
     ),
     "make-equal": "make them equal",
-    "key-changes": "the key is being changed from epoch {older} to {newer}",
+    "key-changes": "the key is being changed from epoch {older} to {newer}",  # a key's epoch is its number
     "finish-key": "`quorate key status` shows which nodes have it, `quorate keygen --finish` completes the change",
+    # This and the following entries are about programs that interfere with the cluster after an operating system
+    # update.
     "needrestart-restarts": "it restarts the unit quorate after an update of a library, which moves all services of this node",
     "let-it-reload": "let it call `quorate reload`",
     "dnf-reboots": "it reboots this node without asking the cluster, perhaps together with the others",
@@ -88,7 +94,8 @@ SENTENCES: Mapping[str, str] = {
     "make-corosync-key": "corosync-keygen makes one, the same for all nodes",
     "write-into": "write into {file}",
     "make-it": "create it",
-    # Problems of a storage controller.
+    # Problems of a storage controller, which is one of two nodes that share RAIDs (storage sets). A front is the device
+    # through which a volume is exported.
     "no-owner": "a volume group does not show which controller owns it, so an administrator may activate it on both",
     "filter-narrow": "global_filter keeps LVM from scanning the RAIDs of the storage sets",
     "filter-wide": "LVM scans every disk, and treats the volume groups on the clients' volumes as its own",

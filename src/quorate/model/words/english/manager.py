@@ -1,4 +1,16 @@
-"""The banners at the top of the cluster status, and the descriptions of what the cluster is waiting for.
+"""The banners at the top of the cluster status, and the descriptions of what the cluster is waiting for. The manager
+(quorate's main daemon) creates them.
+
+Terms:
+- engine: the membership layer, which is quorate's own or Corosync.
+- arbiter: a third party, such as a lock service, that helps to decide which partition may continue.
+- defence: protection against split brain, such as fencing or an arbiter.
+- fork: a saved configuration that has diverged from the cluster's.
+- store: quorate's two-node key-value store. A claim is a named lock in it.
+
+In keys, "takeover" means failover, "lapse" means the wait for a lost node to self-fence, and "mend" means fix.
+{command} is a command line for the operator. A line break in a template marks the start of the remedy. Format specs
+such as {names:several} or {names:is|are} are explained in `model.words`.
 
 The messages have no final full stop. Clients of other releases receive the codes, so a code keeps its fields. A message
 that needs other fields gets a new code.
@@ -40,6 +52,7 @@ SENTENCES: Mapping[str, str] = {
         "configure property two-nodes-without-defence=accepted"
     ),
     "arbiter-objects": "ARBITER {name} OBJECTS TO {nodes:spaced}: {detail} (`quorate arbiters`)",
+    # the state of an arbiter that only delays failovers
     "postpones": "postpones the failover of {nodes:spaced}",
     "arbiter-silent": "ARBITER {name} DOES NOT ANSWER: {detail} (`quorate arbiters`)",
     "file-differs": (
@@ -59,11 +72,11 @@ SENTENCES: Mapping[str, str] = {
         "ONE MORE LOST NODE COSTS THE QUORUM: {nodes:spaced} {nodes:is|are} offline. \nBring {nodes:it|them} back, "
         "or all services stop if another node is lost"
     ),
-    "key-changes": (
+    "key-changes": (  # a key's epoch is its number
         "THE KEY IS BEING CHANGED: {nodes:spaced} does not use epoch {epoch} yet; copy the key file there and run "
         "`quorate key reload` (`quorate key status` shows more)"
     ),
-    "part-disabled": (
+    "part-disabled": (  # a part is an optional function of a node, such as its alerts
         'The part "{part}" of {node} is disabled after an error in quorate: {effect}. Services and fencing are not affected. Report the '
         "error from the log of {node}; `quorate reload` there enables the part again (on a remote node, restart quorate-remote)"
     ),
@@ -114,12 +127,13 @@ SENTENCES: Mapping[str, str] = {
         "{operation} of {resource} on {place} keeps repeating ({times} times): it is throttled; see why with `crm "
         "resource why {resource}` and the log, then `crm resource cleanup {resource}`"
     ),
-    "node-after-node": "one node after another",
+    "node-after-node": "one node after another",  # inserted into "slowed-down" as {place}
     "files-differ": (
         "THE FILES DIFFER in the cluster's nodes or votes: compared with {node}, in the quorate.toml of {other} "
         "{differences}. Running services keep running; nothing is started, fenced or failed over. \nFix the wrong "
         "file, stop that node (quorate stop) and start it again{remedy}"
     ),
+    # inserted into "files-differ" as {remedy}
     "if-off-for-good": "; if {node} is permanently off: {command}",
     "waiting-for-nodes": (
         "WAITING FOR {nodes:spaced}, not seen since this node was started: it may be running services alone, so "
@@ -136,7 +150,7 @@ SENTENCES: Mapping[str, str] = {
         "WAITING FOR THE ARBITER {name}, which does not answer: {count}. \nBring it back{start}; the error: "
         "{detail} (`quorate arbiters --try` asks it again)"
     ),
-    "or-start": ", or start {nodes:or}",
+    "or-start": ", or start {nodes:or}",  # inserted into "waiting-for-arbiter" as {start}
     "arbiter-decided": (
         "WAITING: the arbiter {name} has decided for {holder}, and {count}. \nThis partition continues when the "
         "nodes see each other again (`quorate links`)"
@@ -145,7 +159,7 @@ SENTENCES: Mapping[str, str] = {
         "WAITING: the arbiter {name} has not granted its vote yet ({detail}), and {count}. \nThis resolves by "
         "itself, at the latest when the longest lease has expired; `quorate arbiters --try` asks it again"
     ),
-    "other-side": "the other partition",
+    "other-side": "the other partition",  # stands for {holder} in "arbiter-decided"
     "waiting-for-quorum": (
         "WAITING FOR QUORUM: {count}. \n{nodes:several} may be up and running services: check there first (`crm "
         "status`). If {nodes:it runs|they run}, fix the network between here and there (`quorate links`). If "
@@ -161,7 +175,7 @@ SENTENCES: Mapping[str, str] = {
         "services, and decide. `{command}` makes sure that {node} is off and starts its services elsewhere. With "
         "`quorate takeover no {node}` they wait until {node} is back"
     ),
-    "lost-with": " with {names:several}",
+    "lost-with": " with {names:several}",  # inserted into "takeover-asked" as {held}
     "takeover-refused": (
         "{node} was lost, and an operator has declined the failover. \nTo fail over after all: `{command}`"
     ),
@@ -212,7 +226,7 @@ SENTENCES: Mapping[str, str] = {
     "life-engine": "packets from {address} on link {link} come from another engine",
     "life-packets": "packets of its cluster software arrive from {address} on link {link}, and cannot be used here",
     "life-heard": "its heartbeats arrive on link {link}",
-    "life-holds": "the arbiter {link} has given it its vote",
+    "life-holds": "the arbiter {link} has given it its vote",  # here {link} is the name of an arbiter
     "life-refuses": "its machine answers at {address}, but accepts no heartbeats there",
     "life-answers": "its machine answers at {address}, but none of its heartbeats arrives",
     # The remedy for each sign of life, inserted as {remedy}.
@@ -237,6 +251,7 @@ SENTENCES: Mapping[str, str] = {
         "Check the firewalls of both nodes (`nft list ruleset`): the UDP ports of the links must be open. Also "
         "check that the cluster software runs on {node}"
     ),
+    # This and the following entries are about a node that shows a sign of life but is not a member.
     "alive-awaited": (
         "{node} IS ALIVE, BUT NOT IN THE CLUSTER: {sign}. It may be running services alone, so nothing is started "
         "here. \n{remedy}"
@@ -245,7 +260,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} is alive, but not in the cluster: {sign}. It is not fenced, so nothing fails over from "
         "it{services}. {look}\n{remedy}"
     ),
-    "alive-serving": " ({services})",
+    "alive-serving": " ({services})",  # inserted into "alive-lost" as {services}
     "alive-postponed": (
         "{node} is alive, but not in the cluster: {sign}. The failover is waiting for a timeout or an operator. \n"
         "{remedy}"

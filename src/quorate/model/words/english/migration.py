@@ -1,11 +1,16 @@
-"""Differences that `quorate import` reports, and its reasons for refusing to import a Pacemaker cluster."""
+"""Differences that `quorate import` reports, and its reasons for refusing to import a Pacemaker cluster.
+
+A difference is printed after the setting, node, ring or resource that it concerns, so many texts have no subject.
+"Here" means in quorate. An arbiter is a third party, such as a lock service, that helps to decide which partition may
+continue. Format specs such as {names:several} or {names:is|are} are explained in `model.words`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "node": "node {node}",
+    "node": "node {node}",  # this and the next are locations of a difference
     "ring": "ring {ring}",
     "rests": "{problem}; it stays in the configuration but is inactive",
     "bundle": (
@@ -45,7 +50,7 @@ SENTENCES: Mapping[str, str] = {
         "it, set auto_tie_breaker and wait_for_all under [quorum]"
     ),
     "not-with-device": "is left out: Corosync does not start with it and a quorum device, and here it excludes an arbiter that votes",
-    "device": "the quorum device",
+    "device": "the quorum device",  # this and the next are inserted as {device}
     "device-on": "the quorum device on {host}",
     "device-idle": (
         "{device} does not vote here; in its place run a lock service there and enable the [[arbiters]] at the end "

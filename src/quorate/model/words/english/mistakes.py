@@ -1,6 +1,10 @@
-"""Errors in quorate.toml and other TOML files, each followed by its remedy.
+"""Errors in quorate.toml and other TOML files, each followed by its remedy. The parsers in `model/settings` and
+`model/files/toml` create them.
 
-A message is built from the key, the problem and the remedy, so these are sentence fragments.
+A message is built from the TOML key, the problem and the remedy, so these are sentence fragments. A code such as
+"no-path" usually means "is not a path". In codes, a "switch" is a boolean, "words" are a list of strings, and a "row"
+is one table of a [[list]]. {least} and {most} are limits, and {one} and {other} are the two things that conflict.
+Format specs such as {names:several} or {names:is|are} are explained in `model.words`.
 """
 
 from __future__ import annotations
@@ -30,7 +34,7 @@ SENTENCES: Mapping[str, str] = {
     "see-reference": "remove it, or see the reference for the keys of this table",
     "did-you-mean": "did you mean {name!r}?",
     "missing": "is missing",
-    "write-key": "write {name} = ... : {text}",
+    "write-key": "write {name} = ... : {text}",  # {text} is the description of the key
     "no-text": "{value} is not a quoted string",
     "no-name": "{value} is not a name (letters, digits, _ - . ; at most 64)",
     "no-path": "{value} is not an absolute path",
@@ -134,8 +138,10 @@ SENTENCES: Mapping[str, str] = {
     "remove-one": "remove one of the two",
     "no-last-man-of-two": "with two nodes, neither has a majority alone",
     "remove-last-man": "remove it; use two_node with fencing, or an arbiter",
+    # the remedy for an empty auto_tie_breaker_node
     "write-breakers": "write lowest, highest, or names of nodes separated by spaces",
     "write-watchdog": "write it as /dev/watchdog",
+    # This and the following entries are about arbiters: third parties that help to decide which partition may continue.
     "arbiter-twice": "{name!r} is the name of two arbiters",
     "own-arbiter-name": "give each arbiter its own name",
     "no-option": "{value} cannot be an option",
@@ -163,6 +169,7 @@ SENTENCES: Mapping[str, str] = {
         "have quorum"
     ),
     "fewer-votes": "give the arbiters fewer votes than the nodes",
+    # This and the following entries are about [alerts] and [console].
     "no-socket": "{value!r} is not an address and a port",
     "write-socket": 'write it as "192.168.1.11:{port}"',
     "no-answer-url": "is missing, and answer_listen names no address that can be used in a link",
@@ -178,7 +185,7 @@ SENTENCES: Mapping[str, str] = {
     "write-at-most": "write at most {most}",
     "port-of-root": "only root may listen on port {port}, and the console runs without root privileges",
     "other-console-port": "choose a port of {least} or above, and use a proxy or a firewall rule for this one",
-    "other-than-toml": "is not TOML: {error}",
+    "other-than-toml": "is not TOML: {error}",  # This and the following entries apply to any TOML file.
     "correct-text": "correct it there; strings go in double quotes",
     "correct-it": "correct it there",
     "name-file": "name the right file",

@@ -1,4 +1,10 @@
-"""Headings, labels, buttons and notices of the console's pages."""
+"""Headings, labels, buttons and notices of the web console's pages.
+
+{at} is a time, and {span} is a duration. An arbiter is a third party, such as a lock service, that helps to decide
+which partition may continue. The store is quorate's two-node key-value store. A "proof" is the result of simulating
+every single fault, as `quorate prove` does. Format specs such as {names:several} or {names:is|are} are explained in
+`model.words`.
+"""
 
 from __future__ import annotations
 
@@ -6,16 +12,16 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "skip": "Skip to the content",
-    "way": "Where you are",
+    "way": "Where you are",  # the screen-reader label of the navigation
     "overview": "Overview",
-    "seen": "As {node} sees it at",
+    "seen": "As {node} sees it at",  # followed by the time
     "zone": "Times are in {zone}. Configuration {version}",
     "leave": "Log out",
     "again": "Reload this page",
-    "old": "{node} does not answer.",
+    "old": "{node} does not answer.",  # this and the next two are shown when the page is out of date
     "old-since": "This page shows the cluster as it was at",
     "old-others": "Try another node:",
-    "instant": "less than 1 s",
+    "instant": "less than 1 s",  # this and the next four are durations
     "seconds": "{count} s",
     "minutes": "{count} min",
     "hours": "{count} h",
@@ -24,7 +30,7 @@ SENTENCES: Mapping[str, str] = {
     "more": "{count} more",
     "time-left": "{left} left, until {until}",
     "may-not-answer": "You may view this, but not answer.",
-    "going-on": "{at}: {what}",
+    "going-on": "{at}: {what}",  # a link to an ongoing incident
     "earlier": "Earlier incidents",
     "lasted": "{at}, lasted {span}",
     "services": "Services",
@@ -36,9 +42,9 @@ SENTENCES: Mapping[str, str] = {
     "picture": "Nodes and the links between them",
     "links-down": "{names:Link|Links} down: {names:row}",
     "arbiters": "Arbiters",
-    "runs": "Runs on {nodes:several}",
+    "runs": "Runs on {nodes:several}",  # This and the following entries describe the state of a service.
     "promoted": "Promoted on {nodes:several}",
-    "also": "{one}, {other}",
+    "also": "{one}, {other}",  # joins two descriptions
     "unpromoted": "unpromoted on {nodes:several}",
     "starting": "Starting",
     "stopping": "Stopping",
@@ -54,7 +60,7 @@ SENTENCES: Mapping[str, str] = {
     "unwatched": "In maintenance: the cluster does not monitor it",
     "unmanaged": "Not managed: the cluster neither starts nor stops it",
     "has-failed": "Running again after {count} {count:failure|failures}",
-    "node-online": "Online",
+    "node-online": "Online",  # This and the following entries describe the state of a node.
     "node-joining": "Joining",
     "node-absent": "Lost",
     "node-fencing": "Being fenced",
@@ -92,10 +98,11 @@ SENTENCES: Mapping[str, str] = {
     "unavailable": "Not available",
     "runs-here": "Runs here",
     "may-run-here": "May still run here",
+    # the heading of the changes that would let the service run on a node
     "would-help": "It would run here:",
-    "inside": "Inside",
+    "inside": "Inside",  # the heading of the members of a resource
     "agent": "Agent {agent}",
-    # Reasons for a resource's placement ("it" is the resource).
+    # Reasons for a resource's placement. "It" is the resource, and {resource} is another resource or a ticket.
     "why-forbids": "The constraint {subject} forbids it",
     "why-against": "The constraint {subject} lowers its score",
     "why-for": "The constraint {subject} raises its score",
@@ -165,6 +172,7 @@ SENTENCES: Mapping[str, str] = {
     "about-cleanup": "The cluster clears the failures and probes what is running. Then it may restart what has failed.",
     "about-clear": "An earlier move keeps a resource on a node, or away from one. After this, the cluster chooses the node again.",
     "about-fence": "{node} loses its power without warning. What runs there stops at once, and starts elsewhere if it can.",
+    # this and the next explain the answers "fail over now" and "do not fail over"
     "about-now": "The cluster stops waiting. Fencing or an arbiter must still confirm that {node} runs nothing.",
     "about-no": "What ran on {node} is not started elsewhere, until somebody decides otherwise.",
     "about-confirm": (
@@ -172,7 +180,7 @@ SENTENCES: Mapping[str, str] = {
         "the data is lost."
     ),
     "ask-title": "What would happen",
-    "ask-behind": "?",
+    "ask-behind": "?",  # follows the title of a confirmation page
     "back": "Back",
     "cancel": "Cancel",
     "type": "Type {text} to confirm",
@@ -229,6 +237,7 @@ SENTENCES: Mapping[str, str] = {
     "end-outage": "Services are unavailable for about {span}",
     "end-survives": "No service is interrupted",
     "end-not-played": "This could not be simulated",
+    # {end} is the outcome with the change, and {was} the outcome without it
     "worse": "Worse: {end} (now: {was})",
     "better": "Better: {end} (now: {was})",
     # Titles of error pages, by HTTP status.

@@ -1,4 +1,12 @@
-"""Self-fencing promises: what a node promises and why, and what prevents a promise."""
+"""Self-fencing promises: what a node promises and why, and what prevents a promise.
+
+A promise is a node's guarantee that it runs no service a stated time ({off_ms}) after it is cut off from a majority of
+the votes. The feeder is the process that feeds the watchdog and enforces the promise. An arbiter is a third party that
+may have votes, and the engine is the membership layer.
+
+A line break in a template marks the start of the remedy. Format specs such as {names:several} or {names:is|are} are
+explained in `model.words`.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +42,7 @@ SENTENCES: Mapping[str, str] = {
     "not-armed": "the feeder does not enforce this node's promise to self-fence yet",
     "view-over": "the membership has changed since the start was ordered",
     "not-renewed": "a majority of the votes has not answered this node lately",
-    # Banners of the status.
+    # Banners of the status. {name} is the cluster option that sets the time.
     "unproven": (
         "{node} was lost, and waiting does not prove that its services have stopped: it {promise}. Nothing fails "
         "over until it is back. \nIf it is definitely powered off: {command}"

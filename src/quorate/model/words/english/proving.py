@@ -1,6 +1,10 @@
 """The faults that `quorate prove` simulates and their outcomes, for the command line and the console.
 
-The messages have no final full stop.
+The manager is quorate's main daemon, the engine is its membership layer, and the store is its two-node key-value store.
+{device} is a fence device, and {whom} lists the services that a fault affects.
+
+The messages have no final full stop. Format specs such as {names:several} or {names:is|are} are explained in
+`model.words`.
 """
 
 from __future__ import annotations
@@ -11,10 +15,11 @@ SENTENCES: Mapping[str, str] = {
     "no-fault": "without any fault",
     "nothing-fails": "nothing fails",
     "then": "{first}, then {second}",
+    # The primary fails over in {seconds} s if it ran on the lost node {lost}, and keeps running if it ran on {other}.
     "primary-moves": (
         "a primary elected through the store, such as Patroni's: {seconds} s from {lost}; on {other} it survives"
     ),
-    "primary-waits": (
+    "primary-waits": (  # As above, but the failover waits until the lost node is known to be off.
         "a primary elected through the store, such as Patroni's: from {lost} when {lost} is known to be off; on "
         "{other} it survives"
     ),
@@ -31,7 +36,7 @@ SENTENCES: Mapping[str, str] = {
     "disk-slow": "the disk of {node} is very slow",
     "clock": "the clock of {node} jumps by an hour",
     "standby": "{node} is put into standby",
-    "links": "{links:and}",
+    "links": "{links:and}",  # this and the next two name a network, and are inserted as {place}
     "links-with": "{links:and} (with {others:spaced})",
     "network-of": "the network of {names:and}",
     "place-fails": "{place} fails",
@@ -40,6 +45,7 @@ SENTENCES: Mapping[str, str] = {
     "links-fail": "every heartbeat link fails",
     "networks-fail": "every network fails",
     "cut": "{node} is cut off from every network",
+    # a split into halves, each given by its first and last node
     "halves": "{first} to {second} and {third} to {last} cannot reach each other",
     "deaf": "{other} receives nothing from {node}",
     "deaf-both": "{node} and {other} cannot reach each other",
@@ -65,8 +71,9 @@ SENTENCES: Mapping[str, str] = {
     "late": "the {operation} of {resource} needs {needs} s and its timeout is {may} s",
     "again": "down {times} times",
     "looks-seldom": "its monitor runs every {seconds} s",
-    "for-promoted": " for the role Promoted",
+    "for-promoted": " for the role Promoted",  # inserted into the next two as {role}
     "no-monitor": "no monitor{role}, so the failure goes unnoticed",
     "no-monitor-of": "{names} without a monitor{role}, so the failure goes unnoticed",
+    # {wish} is the configured value of on-fail
     "demote-fails": "its demote may fail where it has crashed, and then on-fail={wish}",
 }

@@ -1,5 +1,9 @@
 """Exit reasons of actions, causes and results of fencing, and the console's refusals.
 
+The manager is quorate's main daemon. The stored texts use some words of their own: "ended" means killed or stopped,
+"anew" means again, "takeover" means failover, and a "view" is a membership. {why} is usually a nested reason. Format
+specs such as {names:several} or {names:is|are} are explained in `model.words`.
+
 The messages have no final full stop. The replicated log and the CIB record all but the console's refusals, so these
 texts are stored and must never change (tests/golden/messages/stored.txt).
 """
@@ -61,6 +65,7 @@ SENTENCES: Mapping[str, str] = {
     "node-unclean": "node is unclean",
     "guest-unclean": "guest is unclean",
     "unrunnable": "resource actions are unrunnable",
+    # here {why} lists resources
     "came-back": "{node} left the cluster while {why} ran there, and the cluster manages that again",
     "stop-failed": "{resource} could not be stopped there",
     "stop-failed-why": "{resource} could not be stopped there ({why})",
@@ -71,7 +76,7 @@ SENTENCES: Mapping[str, str] = {
     "exit-code-why": "exit code {code}; {why}",
     "late": "timed out",
     "no-reason": "no reason was given",
-    "detail": ": {text}",
+    "detail": ": {text}",  # a suffix that adds a detail to another message
     "fence": "Fence ({action}) {node}",
     "fence-why": "Fence ({action}) {node} '{reason}'",
     # Exit reasons of actions.
@@ -88,6 +93,7 @@ SENTENCES: Mapping[str, str] = {
     "no-file": "there is no such file",
     "not-executable": "it is not executable (chmod +x)",
     "no-bundle-key": "the container cannot be given its key {file}: {why}",
+    # the ledger is the node's on-disk record of the actions in flight
     "no-ledger": "cannot write {place}: {error}; without the ledger no action is begun",
     "still-running": "the agent says that it is not running, but its processes are: {processes:row}",
     "not-stopped": "the agent says that it is stopped, but these could not be ended: {processes:row}",
@@ -105,7 +111,9 @@ SENTENCES: Mapping[str, str] = {
     "stops-all": "this node stops all its resources",
     "delayed-stop": "a stop came before its start-delay was over",
     "not-ended": "what ran before could not be ended",
+    # here {why} is a node
     "older": "{why} runs an older version, which does not know remote nodes; upgrade it first",
+    # In this and the following keys, "link" is the connection to a remote node.
     "link-lost": "the connection to {node} is lost: {why}",
     "no-link": "no connection to {node}: {why}",
     "daemon-anew": "not finished: the daemon of {node} was started again",
@@ -115,7 +123,7 @@ SENTENCES: Mapping[str, str] = {
     "link-stopped": "the connection was stopped",
     "link-anew": "the connection is made anew",
     "unanswered": "{node} gave no answer",
-    # Reasons why fencing failed or was not executed.
+    # Reasons why fencing failed or was not executed. The executor is the node that runs the fence device.
     "step-off": "{device} off: {why}",
     "step-on": "{device} on: {why}",
     "step-reboot": "{device} reboot: {why}",
@@ -145,10 +153,12 @@ SENTENCES: Mapping[str, str] = {
     "target-booted": "the target has booted since",
     "not-committed": "not carried out: it was not committed before the view changed, or its executor's manager began anew",
     "unknown-reason": "no reason is known",
+    # This and the next two name who acted. The link is the one in an alert.
     "link": "the link of {incident}",
     "cluster": "the cluster",
     "other-node": "another node",
-    # The console's refusals, which are not stored.
+    # The console's refusals, which are not stored. A scope (read, operate or configure) limits what a user may do. A
+    # proof is the result of simulating every single fault, as `quorate prove` does.
     "no-resource": "There is no resource {resource}",
     "no-node": "There is no node {node}",
     "no-incident": "The cluster does not remember an incident {incident}",

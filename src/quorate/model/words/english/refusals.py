@@ -1,4 +1,14 @@
-"""The manager's replies to requests that it refuses or cannot complete yet.
+"""The replies of the manager (quorate's main daemon) to requests that it refuses or cannot complete yet.
+
+Terms:
+- settings: the cluster-wide part of quorate.toml, on which the nodes agree. Their epoch grows with each change.
+- engine: the membership layer, which is quorate's own or Corosync.
+- fork: a configuration that has diverged from the cluster's.
+- word, answer: an operator's decision on whether to fail over from a lost node ("now" or "no"). A "takeover" is a
+  failover.
+
+In the "alive-" messages, {sign} is the evidence that a node is alive, and {remedy} says how to let it rejoin. Format
+specs such as {names:several} or {names:is|are} are explained in `model.words`.
 
 The messages have no final full stop. Those that the replicated log records are stored and must never change
 (tests/golden/messages/stored.txt).
@@ -39,6 +49,7 @@ SENTENCES: Mapping[str, str] = {
         "definitely powered off: stonith_admin --confirm {node}"
     ),
     "no-right": "this partition may not change the configuration ({why}); {remedy}",
+    # this and the next are inserted into "no-right" as {remedy}
     "force-forks": "--force writes a named fork",
     "force-is-no-help": "{user} is restricted by ACLs, so --force does not help",
     "stored-by-force": "{problem}; --force stores it anyway",
@@ -48,7 +59,7 @@ SENTENCES: Mapping[str, str] = {
     "clears-nothing": (
         "Permission denied: user {user!r} may not write the history and fail counts of {resource}{where} (ACLs)"
     ),
-    "every-resource": "every resource",
+    "every-resource": "every resource",  # stands for {resource} in "clears-nothing"
     "history-by-hand": (
         "users restricted by ACLs can only delete whole histories of resources; `crm_resource --cleanup --resource "
         "ID` deletes one and the failures with it"
@@ -60,7 +71,7 @@ SENTENCES: Mapping[str, str] = {
         "nvpair[@name='{name}']"
     ),
     "failure-elsewhere": "users restricted by ACLs cannot write options and parameters that have # in their name",
-    "on-node": " on {node}",
+    "on-node": " on {node}",  # inserted into "clears-nothing" as {where}
     "too-many-elements": (
         "{count} elements are more than the {most} that a user restricted by ACLs can change at once; split it "
         "into several changes"
@@ -127,7 +138,7 @@ SENTENCES: Mapping[str, str] = {
     "settings-unfinished": (
         "the change is agreed but not complete yet{problem}; until then the previous settings also apply"
     ),
-    "because": ": {problem}",
+    "because": ": {problem}",  # inserted into "settings-unfinished" as {problem}
     "old-release": "{nodes:spaced} runs a version that cannot store the cluster's settings; upgrade it first",
     "files-differ": (
         "the quorate.toml of {nodes:spaced} differs from this node's; make them equal and restart those nodes"
@@ -189,6 +200,7 @@ SENTENCES: Mapping[str, str] = {
     "not-of-core": "the manager's core does not answer this",
     "fault": "the request cannot be carried out ({kind}: {error})",
     # Outcomes of applying an entry of the replicated log.
+    # here the epoch is the number of the current membership
     "epoch-young": "the epoch is not durable on a majority yet",
     "no-member": "{node} is not a member",
     "same-request": "the same request again",
@@ -196,6 +208,7 @@ SENTENCES: Mapping[str, str] = {
     "booted-late": "{node} has booted since; this says nothing of it now",
     "no-request": "no such request",
     "settled": "settled before",
+    # the grace is the time that the cluster waits for an absent manager
     "no-grace": "{node} is not in its grace",
     "not-absent": "{node} is not absent any more",
     "not-here": "{node} is not here",

@@ -1,7 +1,24 @@
 """Entries of a node's log: what happened and, where it helps, what to do.
 
-A code may have several templates. The first one whose fields are all present is used. Alert agents receive some of
-these texts in CRM_alert_desc, and those must never change (tests/golden/messages/stored.txt).
+Each key is the code of a log entry. A code may have several templates, and `model/words/reports` uses the first one
+whose fields are all present. A template that is only {text} or {what} shows a message that was worded elsewhere.
+
+Terms:
+- manager: quorate's main daemon.
+- engine: the membership layer. A view is one membership.
+- epoch: the version number of the cluster-wide settings, or of a key.
+- arbiter: a third party, such as a lock service or a quorum disk, that helps to decide which partition may continue.
+  Its grant is its vote.
+- promise: a node's guarantee to self-fence within a stated time when a majority of the votes does not answer it. Each
+  such answer is a renewal.
+- takeover: failover. A "word" is an operator's decision about one.
+
+In codes, "lapsed" means expired, "letter" means poison pill, and "head-start" means fencing delay. Codes that begin
+with "wire-" are about faulty heartbeat traffic, and those that begin with "cause-" give the diagnosed cause of a link
+failure. In both, {peer} is the other node.
+
+Alert agents receive some of these texts in CRM_alert_desc, and those must never change
+(tests/golden/messages/stored.txt).
 """
 
 from __future__ import annotations
@@ -70,6 +87,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "client-refused": ("A client of user {uid} was refused: only root and members of the group {group} may connect",),
     "client-cut": ("A client was disconnected: {cause}",),
     "orphan": ("An action of a previous manager ({what}, process {pid}): {outcome}",),
+    # a part is an optional function of a node, such as its alerts
     "part-disabled": ('The part "{part}" is disabled after an error in quorate: {error}. Services keep running',),
     "internal-error": ("Internal error in quorate: {at}",),
     "self-fencing": (
@@ -96,6 +114,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "disk-well": ("The disk of {place} works again",),
     "disk-fails": ("Quorum disk {arbiter}: {error}",),
     "disk-works": ("Quorum disk {arbiter} can be read and written",),
+    # a slot is one node's part of the disk
     "disk-slot": ("Quorum disk {arbiter}: the slot of {node} {cause}",),
     "disk-peer-lives": ("{node} writes to quorum disk {arbiter}: it is alive",),
     "disk-peer-silent": ("{node} does not write to quorum disk {arbiter} any more",),
@@ -347,6 +366,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "promises-unreadable": (
         "The stored promises to self-fence cannot be read ({error}). This node keeps the shortest promise until it has stated a new one",
     ),
+    # nodes that counted as stopped no longer do
     "settled-no-more": ("{nodes} may have had the grant of {arbiter} in the meantime, and counts as lost again",),
     "taken-for-off": ("The other nodes assume that this node is off, and {resources} still runs here: it self-fences",),
     "return-awaited": (
@@ -374,6 +394,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "agent-slow-unexplained": (
         "{operation} of {resource} is slow ({time} so far), and the cause is unknown: {processes}",
     ),
+    # In this and the next two, an event is a notification about the service's processes, such as an exit.
     "failure-held": ("{resource} is down, perhaps on purpose; this does not count as a failure yet",),
     "action-retried": ("{operation} of {resource} failed right after an event (code {rc}), and is tried again",),
     "failed-start-forgotten": (
@@ -404,7 +425,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "fencing-at-once": ("{target} is already powered off: the rest of its fencing delay is skipped",),
     "fencing-void": ("The fencing of {target} ({action}, by {executor}) is void: {reason}",),
-    "takeover": (
+    "takeover": (  # the timeline of one failover
         "Failover from {node}: [1] {lost}; [2] reset sent {sent}; [3] {off}; [4] no access by {node} from here on; "
         "[5] started: {started}; [6] neighbours notified (ARP): {announced}",
     ),
@@ -452,6 +473,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "The takeover from {target}: {word}, by {by}",
         "The takeover from {target} waits no longer: {by}",
     ),
+    # {how} says what became of the node
     "takeover-ended": ("Nothing waits for a word about {target} any more: it {how}",),
     "takeover-question": (
         "{target} is lost. Shall what it served be taken over now? {before} asked before have not answered",

@@ -1,4 +1,7 @@
-"""What the processes of a slow operation were waiting for.
+"""What the processes of a slow operation were waiting for. `core/slowness` diagnoses it.
+
+{process} is a process, formatted by "process" or "nameless". {point} is a mount point, and {peer} is the other end of a
+network connection.
 
 A cause follows "did not complete within 20s:", so it is in the past tense. It becomes part of the exit reason, so these
 texts are stored and must never change (tests/golden/messages/stored.txt).
@@ -13,7 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "told": "The monitor did not complete within {time}, but the service answers its clients",
     "process": "{name} (PID {pid})",
     "nameless": "PID {pid}",
-    "behind": "{what}; {why}",
+    "behind": "{what}; {why}",  # joins two causes
     "and-full": "{what}; users other than root had no room left on {places}",
     "stopped": "{process} was stopped by a signal, such as SIGSTOP",
     "traced": "{process} was held by {tracer}, as a debugger does",
@@ -23,7 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "database-lock": "{process} waited for a lock in the database",
     "sleeps": "{process} slept, by its own wish for {time}",
     "repeats": "{process} tried something again and again, and slept for {time} in between",
-    "output": "{process} waited until {of} wrote something or closed its output",
+    "output": "{process} waited until {of} wrote something or closed its output",  # {of} is another process
     "serves": "the agent waited for the end of {process}, which waited for clients",
     "no-processor": "its processes were ready to run, but got only {percent} % of a processor",
     "busy": "its processes were working, with {percent} % of a processor",

@@ -1,4 +1,7 @@
-"""Problems that keep a storage set from moving, each followed by its remedy."""
+"""Findings of `quorate doctor` about a storage set, each followed by its remedy.
+
+A storage set is a RAID on disks that two nodes (controllers) share, together with its volumes.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ SENTENCES: Mapping[str, str] = {
     "add-clients": (
         "add the resource that moves open files and locks with the set; the exports are interrupted for a few seconds"
     ),
-    "not-whole": "{why}",
+    "not-whole": "{why}",  # the set lacks a disk or is being rebuilt
     "mend": (
         "replace missing disks with `quorate storage replace NAME OLD NEW`. A rebuild finishes by itself; the "
         "status shows its progress"

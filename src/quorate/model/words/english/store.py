@@ -1,4 +1,12 @@
-"""Messages of the two-node key-value store: refusals, log entries, and findings of `quorate doctor`."""
+"""Messages of the two-node key-value store: refusals, log entries, and findings of `quorate doctor`.
+
+The store keeps its data on the disks of two nodes, and offers the part of the etcd API that Patroni uses. One node may
+continue alone only when the other has left or is known to be off. The store is *closed* when its data may lack
+acknowledged changes. A *claim* is a named lock, taken with `quorate claim`. The manager is quorate's main daemon.
+
+The first group of entries says why the store refuses a request or cannot serve it now. Their keys are the codes in its
+replies. {node} is the store's other node, unless a comment says otherwise.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +14,15 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "not-off": "the store waits until {node} is known to be off. Reads and leases work. See `crm_mon -1`",
+    # this partition has no right to fail over
     "no-right": "{node} is off, but this partition may not fail over yet. See `quorate status`",
+    # {because} is what the manager is waiting for
     "not-off-because": "the store waits until {node} is known to be off. Reads and leases work. {because}",
-    "unfenced-in-maintenance": (
+    "unfenced-in-maintenance": (  # This and the next two explain why the other node is not known to be off.
         "The cluster is in maintenance mode, so it does not fence {node}. End maintenance mode, or run: "
         "stonith_admin --reboot {node}"
     ),
-    "fenced-with-power": (
+    "fenced-with-power": (  # fenced, but perhaps still powered on
         "{node} was fenced, but not by a device that is known to cut its power. Start it again. Or power it off, "
         "and then run: stonith_admin --confirm {node}"
     ),
@@ -20,6 +30,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} has left the cluster, and its store has not announced that it is leaving. Start quorate there. Or "
         "power it off, and then run: stonith_admin --confirm {node}"
     ),
+    # the two nodes are synchronizing
     "meeting": "the store is still joining {node}; try again in a moment",
     "starting": "the store is starting; try again in a moment",
     "never-met": (
@@ -43,6 +54,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} has the data of another store. On the node whose data is not wanted: quorate stop, then quorate "
         "store forget, and start it again"
     ),
+    # the other node takes this one for powered off
     "held-for-off": "{node} was told that this node is off, and has continued alone. Reboot this node",
     "leaving": "this node is leaving the cluster",
     "left-store": (
@@ -56,24 +68,30 @@ SENTENCES: Mapping[str, str] = {
     "disk-slow": "the disk of this node has not answered for 5 s",
     "disabled": "the store is disabled after an error in quorate. Services and fencing are not affected. Report the error from the node's "
     "log; `quorate reload` there enables the store again",
+    # here {node} is the node whose store has failed
     "failed": "The store of {node} has failed with {cause}",
     "slow": "the answer of {node} or of a disk takes too long",
     "lost": "the connection to {node} was lost during the request",
     "lease-ending": "this lease is expiring",
     "too-many": "too many changes at once; try again in a moment",
     "many-programs": "too many programs of this node use the store at once; try again in a moment",
+    # wraps another reason, {why}, if the change may have been made
     "may-count": "{why}. The request may still have taken effect: retry it",
     "no-lease": "there is no such lease",
     "full": "the store is full",
     "too-large": "this is too large for the store",
     "too-complex": "a transaction may have 1,024 operations in all, on at most 8 levels. Split it into several",
     "other-restore": "another restore has begun meanwhile, or a part is missing; nothing was changed",
+    # A backup file has a key with the reserved prefix {value}. The user must delete that key from the file.
     "own-keys": "keys that begin with {value} are the store's own, and no backup has them: delete {key} from it",
     "no-backup": "this is not a backup of a store: {why}",
     "not-root": "only root may do this",
+    # a command named a node that is not the store's other node
     "other-name": "the other node of the store is {node}",
     "other-away": "{node} is not in the store now, so no other node has the data",
+    # here {node} is the name of a key or claim that is in use
     "in-use": "programs on this node still use the store ({node}). Stop them first; a claim ends with quorate claim NAME --release",
+    # Here {node} is the name of the claim. The claim is released when the command exits.
     "held-by-command": (
         "a command on this node runs under the claim {node}, which ends with it. Stop the command instead"
     ),
@@ -99,38 +117,42 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-answer": "the store does not answer Patroni on port {port}: {error}. See the log of this node",
     "scope-in-use": "the store has a database cluster with the scope {scope}. Another database needs another scope",
-    "primary-is-demoted": (
+    "primary-is-demoted": (  # here {node} is the primary's node
         "the primary on {node}, elected through the store, is demoted (for Patroni: move it with patronictl "
         "switchover, or keep it with patronictl pause)"
     ),
     "not-now": "the store of this node does not answer; see `quorate store status`",
     # Log entries.
     "alone": "The store continues with this node alone: {node} is off or has left",
+    # the other node is not let back in
     "shunned": "{node} is assumed to be off and wants to join the store: it must be rebooted first",
     "closed": "The store is closed: {why}",
+    # this node steps aside: it no longer counts as in sync
     "aside": "The store of this node withdraws: {why}. {node} may continue alone",
     "disk-error": "The store's files cannot be written: {cause}. They are rewritten",
     "refused-user": (
         "The user {user} asked for keys of the store without permission. To grant access, add the user to `allow` "
         "in the table [store] of quorate.toml"
     ),
+    # {kept} is where the damaged files were saved
     "damaged": "The store's files were damaged and are in {kept} now. This node gets the data of {node}",
     "no-files": "The store's files cannot be used: {cause}. {node} may continue alone",
-    "fork": (
+    "fork": (  # a fork is this node's data after it has diverged and been replaced
         "This node's store data was superseded by that of {node}. It is saved in {path}: check whether anything is "
         "missing, then delete the file"
     ),
     "fork-lost": "This node's store data was superseded, and cannot be saved in {path}: {cause}",
     # Findings of `quorate doctor`, each followed by its remedy.
-    "stops-with-a-node": (
+    "stops-with-a-node": (  # the store stops when a node is lost
         "No fence device powers off or resets a node. So the store accepts no changes while one of its nodes is lost"
     ),
     "add-power-device": "Add a fence device that cuts the power, such as fence_ipmilan, and leave stonith-enabled on",
-    "closed-by-a-cut": (
+    "closed-by-a-cut": (  # a cut is a network split
         "Without wait_for_all, one network split can close the store: the fenced node boots, and may fence the one "
         "that has the newest data"
     ),
     "set-wait-for-all": "Remove wait_for_all = false from the table [quorum]",
+    # {scope} is the name of a Patroni cluster
     "impatient": "Patroni's retry_timeout for {scope} is {seconds} s. So `quorate reload` can demote its primary",
     "be-patient": "Set it to {seconds} or more: patronictl edit-config -s retry_timeout={seconds}",
     "silent": "The store of this node does not answer",

@@ -1,4 +1,11 @@
-"""The progress of a rolling update, the reasons why it has stopped, and the reasons for refusing one."""
+"""The progress of a rolling update, the reasons why it has stopped, and the reasons for refusing one.
+
+`core/update` creates them. A run is one update of the whole cluster, and the updater is the process that installs the
+packages on a node. {by} is the user who started the run, and {first} is the first of {services}.
+
+A line break in a template marks the start of the remedy. Format specs such as {names:several} or {names:is|are} are
+explained in `model.words`.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +52,7 @@ SENTENCES: Mapping[str, str] = {
     "lost-again": "{node} was lost after its update",
     "fails-there": "{service} has failed on {node} after its update (`quorate explain {service}`)",
     "silent": "the updater of {node} does not answer (on {node}: `systemctl start quorate-updater`)",
-    "told": "{node}: {problem}",
+    "told": "{node}: {problem}",  # a problem that the node has reported
     "slow": "{node} has not completed its step within {seconds} s",
     "window-over": "the window is too short for {node}",
     "restless": "the cluster has not become idle within {seconds} s",

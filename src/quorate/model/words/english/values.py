@@ -1,4 +1,8 @@
-"""Errors in the value of an option, and the value that is used instead."""
+"""Errors in the value of an option, and the value that is used instead.
+
+{name} is the option, and {value} is its configured value. {counts} is the value that takes effect, and {near} is a
+known name that is spelled similarly.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,8 @@ SENTENCES: Mapping[str, str] = {
     "perhaps": "cluster option {name!r} is not known; did you mean {near!r}?",
     "misspelt": "{name!r} is not known; did you mean {near!r}?",
     "correct-name": "remove it, or correct its name",
+    # {winner} is the newer name of the same option
     "overruled": "{name}={value} has no effect: {winner}={counts} is set, and the newer name takes precedence",
     "set-one": "set {winner}, and remove {name}",
-    "without-effect": "cluster option {name} has no effect here: {answer}",
+    "without-effect": "cluster option {name} has no effect here: {answer}",  # {answer} explains why
 }

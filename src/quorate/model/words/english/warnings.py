@@ -1,6 +1,7 @@
 """Scheduler warnings: invalid values, constraints that cannot be met, and nodes that cannot be fenced.
 
-They appear in the log and in the output of `crm_verify`. The first four are Pacemaker's own texts.
+They appear in the log and in the output of `crm_verify`. The first four are Pacemaker's own texts. In the messages
+about constraints, {name} is the id of the constraint.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ SENTENCES: Mapping[str, str] = {
     "constraint-node": "location constraint '{name}' names node '{node}', which does not exist",
     "constraint-role": "constraint '{name}': '{role}' is not a role",
     "constraint-score": "{kind} constraint '{name}': '{score}' is not a score",
-    "constraint-side": "{kind} constraint '{name}' has no '{side}'",
+    "constraint-side": "{kind} constraint '{name}' has no '{side}'",  # {side} is the missing XML attribute
     "constraint-itself": "{kind} constraint '{name}' is between {resource} and itself and has no effect; remove it",
     "discovery": "'{value}' is not a valid value for resource-discovery",
     "location-pattern": "location constraint '{name}': '{pattern}' is not a pattern ({error})",

@@ -1,6 +1,14 @@
 """Why a resource runs where it does, and what would change that, for `quorate explain` and the console.
 
-They are parts of a line, so most begin in lower case.
+`tools/explain/text` builds each message from one cause of the scheduler's decision. The placeholders are the fields of
+that cause:
+- {subject}: what is responsible, such as the id of a constraint, or the name of an option, attribute or operation.
+- {resource}, {node}: the resource and the node that the cause involves. "It" is the resource that is being explained.
+- {points}: the score in parentheses, such as " (+100)", or nothing.
+- {detail}: further text. Where it follows without a space, it is a suffix that begins with ": ", or nothing.
+- {cause}: another of these messages, for the underlying cause.
+
+The messages are parts of a line, so most begin in lower case.
 """
 
 from __future__ import annotations
@@ -8,23 +16,28 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
+    # {detail} describes the node attribute that the constraint's rule tests
     "attribute": "{detail} on {node}: location constraint {subject}{points}",
+    # stands for {value} in "health" if the node has no health attribute
     "no-attribute": "no attribute of its own",
     "health": "the health of {node}: {value} (node-health-strategy={subject}){points}",
     "location": "location constraint {subject}{points}",
     "together": "colocated with {resource}{points}",
     "colocation": "colocation constraint {subject} with {resource}{points}",
     "stickiness": "it runs there, and {subject} of {resource} holds it{points}",
-    "fail-count": "{subject} has reached the limit{detail}",
+    "fail-count": "{subject} has reached the limit{detail}",  # {subject} is the fail count
     "failure": "{subject} failed on {node}{detail}",
     "best": "{node} has at least as good a score{points}",
+    # {detail} is the fencing problem, and {subject} the option that enables fencing
     "fencing": "{detail}, and {subject} is on",
+    # No protection against split brain. An arbiter is an external tie-breaker. {subject}={detail} is a cluster option.
     "undefended": (
         "without fencing and without an arbiter, two nodes would run it at once if they lose contact "
         "({subject}={detail})"
     ),
+    # {subject}={detail} is the cluster option that applies
     "quorum": "the cluster has no quorum ({subject}={detail})",
-    "ticket": "ticket {resource} is {detail} (constraint {subject})",
+    "ticket": "ticket {resource} is {detail} (constraint {subject})",  # {detail} is the state of the ticket
     "option": "the cluster option {subject}",
     "asymmetric": "{subject} is off, and no location allows the node",
     "utilization": "the node has no capacity left (utilization){detail}",
@@ -45,23 +58,26 @@ SENTENCES: Mapping[str, str] = {
     "node-maintenance": "node {node} is in maintenance",
     "maintenance": "the cluster is in maintenance ({subject})",
     "shutdown-lock": "locked to {node} while that is down (shutdown-lock)",
-    "it": "it",
+    "it": "it",  # stands for {resource} if the cause names none
     "unmanaged": "{subject} keeps the cluster from acting on {resource}{points}",
-    "on": " on {node}",
+    "on": " on {node}",  # inserted into "by-failed" as {where}
+    # inserted into "blocked" as {by}; {subject} is an operation
     "by-failed": " by the failed {subject}{where}",
     "blocked": "{resource} is blocked{by}{detail}",
     "target-role": "target-role of {resource} keeps it stopped",
     "clone-min": "order constraint {subject} needs {count} instances of {resource} first (clone-min): {detail}",
     "ordering": "order constraint {subject}: {resource} must come first and cannot",
     "clone-max": "{resource} has as many instances as clone-max allows ({count})",
+    # the clone's instances are all on other nodes, or this node has one already
     "clone-limit": "{resource} has its instances elsewhere, or one there already",
+    # {detail} describes the promotion score, which the node attribute {subject} holds
     "not-promoted": "{detail} for {resource} (attribute {subject}); its agent sets it: see the log",
     "removed": "{resource} is no longer configured",
-    "multiple-active": "{resource} is active on {detail} at once ({subject})",
-    "other": "{text}",
-    # Conditions under which the resource would run on a node.
+    "multiple-active": "{resource} is active on {detail} at once ({subject})",  # {detail} lists the nodes
+    "other": "{text}",  # a cause that has no message of its own
+    # Conditions under which the resource would run on a node. {subject} is what would have to change.
     "if-no-constraint": "if the constraint {subject} were removed",
-    "if-attribute": "if that were different: {subject} on {node}",
+    "if-attribute": "if that were different: {subject} on {node}",  # {subject} describes a node attribute
     "if-ticket": "if this site had the ticket {subject}",
     "if-device": "if there were a fence device",
     "if-set": "if {subject} were set",
@@ -72,6 +88,7 @@ SENTENCES: Mapping[str, str] = {
     "if-online": "if {node} were online",
     "if-preferred": "if the score of {resource} on {node} were higher by {score}",
     "if-quorum": "if the cluster had quorum",
+    # this and the next: the resource would run after some time, without any change
     "by-itself": "automatically, in {seconds} s",
     "by-itself-later": "automatically, in {minutes} minutes",
     "if-both": "{first}, and {second}",

@@ -1,5 +1,11 @@
 """The witness's reasons for granting or refusing its vote, or a request to power off a node.
 
+The witness is an arbiter: a tie-breaker service outside the cluster (`core/witness`). In these texts:
+- side: a partition.
+- grant: the permission to continue, which one partition holds at a time. {holder} is the node that holds it.
+- contest: the period in which partitions ask for a grant that nobody holds.
+- cut: powered off.
+
 Arbiter answers and fencing results go into the replicated log, so these texts are stored and must never change
 (tests/golden/messages/stored.txt).
 """
@@ -12,9 +18,11 @@ SENTENCES: Mapping[str, str] = {
     "no-contest": "there is no contest: ask anew",
     "preferred": "the side of {holder} is preferred",
     "goes-on-without": "the side of {holder} ({members:row}) goes on without {node}; {said}",
-    "silent": "it is silent",
+    "silent": "it is silent",  # this and the next two are inserted into "goes-on-without" as {said}
     "is-with": "it says that it is with {nodes:row}",
     "is-alone": "it says that it is with nobody else",
+    # This and the following entries answer a request by {node} to power off a node. In "cut-already", {node} is the
+    # target.
     "own-power": "a node does not cut its own power here",
     "cut-already": "{node} was cut already and has not been heard since",
     "not-of-side": "the side of {holder} holds the grant, and {node} is not of it",

@@ -3,6 +3,9 @@ violations.
 
 Each seed is one `Day`: a simulated cluster on which an administrator's routine work (the scenarios) is done while
 invariants are checked. A mutant (`Bug`) is a bug that is patched in on purpose, to prove that the checks catch it.
+
+`kinds` and `acts` are names of scenarios. `pieces` are names of the services that the configuration must contain (see
+`configuration`).
 """
 
 from __future__ import annotations
@@ -67,6 +70,7 @@ SCENARIOS |= FAULT_SCENARIOS
 
 
 def _restore(day: Day) -> None:
+    """Undo the lasting changes that scenarios have made to the cluster."""
     reload_scenarios.clear_reload_marks(day)
     remote_scenarios.restore(day)
     defences.restore_protection(day)

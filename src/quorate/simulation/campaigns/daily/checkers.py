@@ -1,6 +1,7 @@
 """The invariants of the daily campaign, checked against the ground truth of the simulated machines.
 
-Each checker is an observer of the simulated cluster, and raises `Violation` when its invariant is broken.
+Each checker is an observer of the simulated cluster, and raises `Violation` when its invariant is broken. The manager
+is a node's main daemon. Sets that are marked "never iterated" cannot make a run depend on hash order.
 """
 
 from __future__ import annotations
@@ -101,6 +102,7 @@ class OrderChecker(Observer):
             manager.state.cib.configuration, effect.resource
         ):
             for name, other in self._cluster.all_nodes.items():
+                # LAPSED: lost, and counted as off without fencing
                 if (is_same_node and name != node) or manager.state.presence(name) is Presence.LAPSED:
                     continue
                 for running_action in other.machine.agents.values():
@@ -156,10 +158,12 @@ class FencingChecker(Observer):
         self._cluster = cluster
         self._excused: set[str] = set()  # Never iterated.
         self._excused_at = -SETTLED_NS
-        # Nodes that left cleanly, as have all that saw them leave. Never iterated.
+        # Nodes that left cleanly, but that nobody remembers leaving, because all nodes that saw it have left too. Never
+        # iterated.
         self._forgotten: set[str] = set()
 
     def excuse(self, *nodes: str) -> None:
+        """Allow these nodes to be fenced, or all nodes if none is given."""
         self._excused.update(nodes or self._cluster.nodes)
         self._excused_at = self._cluster.world.now
 
@@ -173,8 +177,10 @@ class FencingChecker(Observer):
         self._excused.clear()
 
     def on_power_lost(self, node: str) -> None:
-        """Excuse a node that has lost power. An old fencing request may cause that after recovery, and the other nodes
-        do not know why.
+        """Excuse a node that has lost power.
+
+        An old fencing request may cut a node's power after the cluster has recovered. The other nodes then do not know
+        why it is gone.
         """
         if not isinstance(
             self._cluster.all_nodes.get(node), ContainerNode
@@ -212,9 +218,10 @@ class FencingChecker(Observer):
                 self.excuse(node)
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
-        # No node may be left to host its connection.
+        # After a fault, there may be no node left to host a remote node's connection.
         is_hostless_remote = target in self._cluster.remotes and bool(self._excused)
-        # The nodes that saw it leave may have lost power since, and must then assume that it may be running services.
+        # The nodes that saw the target leave may have lost power since. They must then assume that it may be running
+        # services.
         has_left = target in self._cluster.nodes and self._cluster.nodes[target].departed
         is_unknown = has_left and (bool(self._excused) or target in self._forgotten)
         if effect.action != "on" and target not in self._excused and not is_hostless_remote and not is_unknown:

@@ -1,8 +1,9 @@
-"""Daily-campaign scenarios about split-brain protection: a stop that fails, a fence device that fails for a while, and
-no fencing at all.
+"""Daily-campaign scenarios about split-brain protection ("defence"): a stop that fails, a fence device that fails for a
+while, and no fencing at all.
 
-A `Day` is one simulated run with its cluster and helpers. Each scenario returns a description of what it did, or "" if
-it could not run.
+A `Day` is one simulated run with its cluster and helpers. `day.crm` runs a command and returns its exit code, so a true
+result means failure. Resource ids such as "one", "vip" and "mail" come from the module `configuration`. Each scenario
+returns a description of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations
@@ -139,6 +140,8 @@ def remove_sbd_device(day: Day) -> None:
 def dies_meanwhile(day: Day) -> str:
     """Crash a service while the fencing of an unrelated lost node hangs. Its recovery must not wait for that fencing."""
     if (
+        # With a remote node, the service may belong there, and the node that takes over its connection waits for the
+        # fencing.
         day.cluster.remotes or not day.wait_healthy()
     ):  # The service may belong on the remote node, whose new host waits for the fencing.
         return ""

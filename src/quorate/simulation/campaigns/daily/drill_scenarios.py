@@ -1,9 +1,12 @@
 """A daily-campaign scenario in which a drill (a failover rehearsal) is abandoned by the node that leads it, possibly
 while something else fails.
 
-The service must still return to its original ("home") node. The scenario writes the same constraint as `quorate drill`
+A drill moves a service from its original ("home") node to a target node and back, by a constraint with date rules. The
+service must return home even if the drill is abandoned. The scenario writes the same constraint as `quorate drill`
 (`model/cib/detour`), but nothing measures the drill or removes the constraint. In every third drill (a "hard" one) the
-home node's power is cut, and it boots at once. A `Day` is one simulated run with its cluster and helpers.
+home node's power is cut, and it boots at once.
+
+A `Day` is one simulated run with its cluster and helpers.
 """
 
 from __future__ import annotations
@@ -25,6 +28,7 @@ LATE_MARGIN_S = 45  # Time for the cluster to check the wall clock, and for the 
 EARLY_MARGIN_S = 2  # The nodes' wall clocks do not tick over at the same instant.
 HARD_DRILL_EXTRA_S = 60  # The extra time of a hard drill, in which the home node is fenced and boots.
 MARKER_ATTRIBUTE = "drill-simulated"  # The transient attribute that the home node loses when its power is cut.
+# the names of the other scenarios that may disturb a drill
 FAULT_NAMES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 

@@ -1,8 +1,11 @@
 """Daily-campaign scenarios in which programs other than the crm shell write to the cluster.
 
 Booth writes tickets, agents write attributes, and other programs or old files write constraints that the shell would
-have spelled differently. A `Day` is one simulated run with its cluster and helpers. Each scenario returns a description
-of what it did, or "" if it could not run.
+have spelled differently.
+
+A `Day` is one simulated run with its cluster and helpers. `day.crm` runs a command and returns its exit code, so a true
+result means failure. Resource ids such as "one", "vip" and "mail" come from the module `configuration`. Each scenario
+returns a description of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations
@@ -82,7 +85,8 @@ def _add_ticket_service(day: Day) -> bool:
         return False
     policy = day.rng.choice(("stop", "stop", "fence"))
     if policy == "fence":
-        day.fencing_checker.excuse()  # A node that has already started it is running it without the ticket.
+        # A node that has already started `branch` is running it without the ticket.
+        day.fencing_checker.excuse()
     return day.crm(f"-F configure rsc_ticket branch-needs-it {TICKET}: branch loss-policy={policy}") == 0
 
 

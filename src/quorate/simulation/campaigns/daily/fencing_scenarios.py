@@ -1,8 +1,9 @@
 """Daily-campaign scenarios about what must wait for fencing and what need not. They are drawn only when they are
 requested by name.
 
-A `Day` is one simulated run with its cluster and helpers. Each scenario returns a description of what it did, or "" if
-it could not run.
+A `Day` is one simulated run with its cluster and helpers. `day.crm` runs a command and returns its exit code, so a true
+result means failure. "one" is the id of a plain primitive in the module `configuration`. Each scenario returns a
+description of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations
@@ -17,9 +18,10 @@ from .late_scenarios import FAILING_OPERATIONS, JOIN_S
 from .run import Day
 from .scenarios import DailyScenario, _resources, check_recovers, lose_power
 
-# Counted from the partition. The loss is noticed after a second, so one to five requests are refused.
+# How long the fence device refuses, counted from the partition. The loss is noticed after a second, so one to five
+# requests are refused.
 REFUSAL_RANGE_MS = (1_200, 2_500)
-RACE_S = 40
+RACE_S = 40  # how long the fence race is watched
 UNFENCED_S = 40  # Longer than the two-node fencing delay, a failed attempt and a start together.
 UNKNOWN_STATE_S = 100  # Time for a probe, a stop, two more probes with their pauses, and a fencing.
 

@@ -4,7 +4,16 @@ Each mutant disables one safeguard, and the simulation must detect the result. A
 functions of the core and the tools for one run, so that code needs no test hooks.
 
 The arguments of `@bug` are a description, the scenarios to run, and optionally the pieces of configuration to run them
-with. The function's name, with hyphens, is the mutant's name on the command line.
+with (see `configuration`). The last two are names separated by spaces. The function's name, with hyphens, is the
+mutant's name on the command line.
+
+Terms:
+- manager, engine: a node's main daemon, and its membership layer. `quorate reload` replaces both while services keep
+  running.
+- drill: a test failover from a service's home node to a target (the outbound phase) and back. In a hard drill, the home
+  node's power is cut.
+- update: a rolling update. It proceeds in steps, which each node's updater process executes.
+- fencing turn: in a two-node fence race, the period in which one node may fence.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Daily-campaign scenarios for a remote node. They are drawn only if the cluster of the `Day` (one simulated run) has
 one.
 
-Each scenario returns a description of what it did, or "" if it could not run.
+A remote node's *host* is the cluster node that runs its connection. "site" is the id of the service that prefers the
+remote node. Each scenario returns a description of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations
@@ -207,8 +208,8 @@ def remote_decides(day: Day) -> str:
 @needs_remote
 @scenario
 def remote_private(day: Day) -> str:
-    """Let root on a remote node set a private attribute. When a member sets one of the same name, the scheduler must
-    still see that one.
+    """Let root on a remote node set a private attribute, then let a member set an ordinary attribute with the same
+    name. The scheduler must still see the member's attribute.
     """
     remote_node, member = _reachable_remote(day), day.pick_node(joined=True)
     if remote_node is None or remote_node.daemon is None or member is None or not day.wait_healthy():

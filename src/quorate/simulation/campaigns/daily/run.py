@@ -1,8 +1,9 @@
 """One run of the daily campaign (a "day"): a cluster starts, scenarios drawn from the seed run on it, and it must be
 healthy at the end.
 
-Scenarios run outside the world's event queue, like an administrator who types a command, waits for its answer, and then
-does the next thing, either at once or when the cluster is idle.
+The `World` holds the virtual time and the event queue. Scenarios run outside that queue, like an administrator who
+types a command, waits for its answer, and then does the next thing, either at once or when the cluster is idle. The
+manager is a node's main daemon, and a node has *departed* if it has left the cluster cleanly.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ IDLE_TIMEOUT_NS = 30 * SECOND
 RECOVERY_NS = 240 * SECOND
 POLL_NS = 500 * MILLISECOND
 ANSWER_TIMEOUT_NS = 30 * SECOND
-FAULT_DAY_SHARE = 0.25  # The share of days that also draw from the fault table.
+FAULT_DAY_SHARE = 0.25  # The share of days that also draw from the simulator's general table of faults.
 
 
 class Shell(Protocol):
@@ -62,8 +63,8 @@ class DayOutcome(msgspec.Struct):
     seed: int
     nodes: int = 0
     virtual_s: float = 0.0
-    steps: int = 0
-    digest: int = 0
+    steps: int = 0  # the number of simulated events
+    digest: int = 0  # a digest of the trace, by which two runs can be compared
     violation: str = ""
     acts: Counter[str] = msgspec.field(default_factory=Counter)
     trace: tuple[str, ...] = ()
@@ -129,6 +130,7 @@ class Day:
         )
         pieces += ("bundle",) if any(kind.startswith("bundle-") for kind in kinds) else ()
         cib = fixed_cib or configuration.draw_configuration(names, self.rng, pieces, has_remote)
+        # "capitals" asks for a fence device whose host list is in upper case
         if "capitals" in pieces or fixed_cib is None and not kinds and random.Random(f"{seed}/letters").random() < 0.3:
             cib = configuration.with_uppercase_hosts(cib)
         self.is_sticky = (
@@ -237,6 +239,7 @@ class Day:
             self._excuse_for(fault)
 
     def _excuse_for(self, fault: Fault) -> None:
+        """Allow the cluster to fence the nodes that this fault affects."""
         if nodes := fault.fenceable_nodes(self.cluster):
             self.fencing_checker.excuse(*nodes)
 

@@ -3,6 +3,10 @@
 A scenario takes the `Day` (one simulated run, with its cluster and helpers) and returns a description of what it did,
 or "" if it could not run. The name of its function, with hyphens, is its name in `--acts`. Resource names such as
 "mail" and "big" are those of the random configurations in `configuration`.
+
+`day.crm` runs a command and returns its exit code, so a true result means failure. `day.wait` takes a range of
+milliseconds. `fencing_checker.excuse` allows a node to be fenced. The manager is a node's main daemon, and the engine
+is its membership layer.
 """
 
 from __future__ import annotations
@@ -312,7 +316,8 @@ def move(day: Day) -> str:
 def refresh(day: Day) -> str:
     resource = _pick_resource(day)
     if "ms" in _resources(day):
-        day.stop_checker.active_scenario = ""  # What is ordered after a promotion is restarted, as in Pacemaker.
+        # "ms" is the promotable clone. What is ordered after a promotion is restarted, as in Pacemaker.
+        day.stop_checker.active_scenario = ""
     command = "refresh" if resource is None or day.rng.random() < 0.5 else f"refresh {resource}"
     day.crm(f"resource {command}")
     return command
@@ -432,6 +437,7 @@ def add_remote(day: Day) -> str:
 
 @non_disruptive_scenario
 def misspell(day: Day) -> str:
+    """Set a cluster option to a misspelled or oddly capitalized value."""
     option = day.rng.choice(
         ("stonith-enabled=ture", "no-quorum-policy=Freeze", "stonith-enabled=Yes", "startup-fencing=flase")
     )
@@ -458,6 +464,7 @@ def restart_engine(day: Day) -> str:
 
 
 def lose_power(day: Day, name: str, low_s: int, high_s: int) -> None:
+    """Cut a node's power for a random time from `low_s` to `high_s` seconds."""
     day.fencing_checker.excuse(name)
     PowerCut(node=name, ns=day.rng.randint(low_s, high_s) * SECOND).inject(day.cluster)
 
@@ -480,6 +487,7 @@ def cut_off(day: Day, name: str) -> None:
 
 
 def heal(day: Day) -> None:
+    """Repair the network, including the connections of remote nodes."""
     for remote in day.cluster.remotes.values():
         remote.is_plugged = True
     day.cluster.network.heal()
@@ -569,6 +577,7 @@ def fails_everywhere(day: Day) -> str:
 
 @scenario
 def blocked_until_cleanup(day: Day) -> str:
+    """Crash the service with on-fail=block. It must come back after a cleanup."""
     if len(day.cluster.owners("bank")) != 1 or not day.wait_healthy() or not day.cluster.owners("bank"):
         return ""
     ServiceDies(node=day.cluster.owners("bank")[0], resource="bank").inject(day.cluster)

@@ -1,8 +1,8 @@
 """The invariants of a rolling update (`quorate update`), checked against the ground truth of the simulated machines.
 
-The same class also supplies the durations and results of the tasks of the simulated updaters (the per-node processes
-that install packages). An *order* is the instruction that one step of an update gives to the nodes, and a `Day` is one
-simulated run.
+`UpdateModel` checks them. It also supplies the durations and results of the tasks of the simulated updaters (the
+per-node processes that install packages). An *order* is the instruction that one step of an update gives to the nodes,
+and `job.key` identifies it. A `Day` is one simulated run.
 """
 
 from __future__ import annotations
@@ -58,9 +58,9 @@ class UpdateModel(TaskModel, Observer):
         if task in self.failing_tasks:
             self.must_stop = True
             return TaskResult(problem=f"{task.value} fails")
-        if task is Task.SURVEY:
+        if task is Task.SURVEY:  # find out what would be installed
             return TaskResult(survey=Survey(manager="simulated", count=int(node not in self.installed_nodes)))
-        if task is Task.CLEAR:
+        if task is Task.CLEAR:  # ask whether the cluster can do without the node
             return TaskResult(problem=self._reason_not_to_leave(node, job))
         if task is Task.CHECK:
             self.unchecked_nodes.discard(node)
@@ -101,7 +101,7 @@ class UpdateModel(TaskModel, Observer):
                 )
             self.touched_nodes += [node] if node not in self.touched_nodes else []
             self.unchecked_nodes.add(node)
-        if task is Task.REBOOT and not job.key:
+        if task is Task.REBOOT and not job.key:  # a reboot that no update has ordered
             self._mark_absent(node)
 
     def _check_leave(self, node: str, job: UpdateJob) -> None:
@@ -125,6 +125,7 @@ class UpdateModel(TaskModel, Observer):
             raise Violation("uncommitted", f"{node} acts on an order that only {len(nodes_with_order)} disks have")
 
     def _is_service(self, resource: str) -> bool:
+        """Return whether a resource is neither the fence device ("power") nor the connection of a remote node."""
         return resource != "power" and resource not in self._cluster.remotes
 
     def _mark_absent(self, node: str) -> None:

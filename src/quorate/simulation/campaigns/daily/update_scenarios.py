@@ -1,8 +1,13 @@
 """Daily-campaign scenarios for `quorate update` (a rolling update): with a bad package, with a leader that dies, and
 with other faults.
 
-They are long, so they are drawn only when they are requested: `quorate simulate --daily --acts update,bad-update`. Each
-returns a description of what it did, or "" if it could not run.
+A *run* is one update of the whole cluster, and a *turn* is one node's part in it. Each node's *updater* process
+executes the tasks, such as installing. *Trials* are services that are tried on an updated node first. A `Day` is one
+simulated cluster with its helpers.
+
+The scenarios are long, so they are drawn only when they are requested:
+`quorate simulate --daily --acts update,bad-update`. Each returns a description of what it did, or "" if it could not
+run.
 """
 
 from __future__ import annotations
@@ -149,8 +154,9 @@ class Rollout:
 
 @contextmanager
 def _updating(day: Day) -> Iterator[Rollout]:
-    """Provide an update for the block. Afterwards, end the run and check that it has left a node that the user put in
-    standby as it was.
+    """Provide an update for the `with` block, and end the run afterwards.
+
+    Sometimes a node is put in standby first. It must still be in standby after the update.
     """
     update_model = UpdateModel(day, reboots=day.rng.random() < 0.6)
     update = Rollout(day, update_model)

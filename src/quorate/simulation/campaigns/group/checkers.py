@@ -1,7 +1,17 @@
 """Check the invariants of the simulated group layer (membership and ordered messaging) from outside.
 
-The checker sees the traffic of the managers (the layer's clients) and the true network. A view is an agreed membership.
-Times are measured in token timeouts ("tokens").
+The checker sees the traffic of the managers and the true network.
+
+Terms:
+- engine, manager: the process that implements the group layer on a node, and its client. A *run* is one lifetime of a
+  manager.
+- view: an agreed membership. Its `nodes` have a running engine, and its `members` also have a manager. Its
+  `transitional` members came from the previous view together with this node.
+- minor: the part of a view id that counts the joins and leaves of managers while the nodes stay the same. A `ViewKey`
+  is a view id without it.
+- entry: a message or a minor view change, in the total order of a view.
+- submission: a message that a manager has handed to its engine. Its `token` is the number that identifies it.
+- `token_ns`, `*_TOKENS`: the token timeout, and times as multiples of it. These are unrelated to a submission's token.
 
 Checked at each event:
 - View ids grow, and one id always has the same content.
@@ -54,7 +64,7 @@ class _ManagerRun(msgspec.Struct):
     delivered_payloads: set[bytes] = msgspec.field(default_factory=set)  # Never iterated, so its order does not matter.
     last_delivered: dict[int, tuple[int, int]] = msgspec.field(default_factory=dict)  # sender -> (run, token)
     has_left: bool = False
-    room_bytes: int | None = None
+    room_bytes: int | None = None  # the free space for submissions, from the latest flow control event
     progress_at: int = 0  # time of the last delivery or view, or of the submission that began the wait
 
 

@@ -1,9 +1,12 @@
 """Simulate the group layer (membership and ordered messaging) in virtual time, with a stub manager on each engine.
 
-`EngineNode` drives one `HeartbeatEngine` as the host's driver does, with the header, the codec and the `Gatekeeper`
-(replay protection and admission of peers). Only the encryption is left out, and an address is a network name plus a
-node number. The node passes the engine's events to a listener: a `StubManager` here, a real manager in other
-simulations.
+The *engine* implements the group layer on a node, and the *manager* is its client. A *view* is an agreed membership. An
+*incarnation* is the random id of one start of an engine.
+
+`EngineNode` drives one `HeartbeatEngine` as the real driver does, with the packet header, the codec and the
+`Gatekeeper` (replay protection and admission of peers). Only the encryption is left out, and an address is a network
+name plus a node number. The node passes the engine's events to a listener: a `StubManager` here, a real manager in
+other simulations.
 
 `GroupCluster` puts N such nodes on one network, on which the campaign runs a seed.
 """
@@ -139,7 +142,7 @@ class EngineNode:
         self._start_count_by_incarnation = world.incarnation_boots
         self._random = world.stream(f"engine{self.id}")
         self._probe_random = world.stream(f"probes{self.id}")
-        self._stored_counter = 0
+        self._stored_counter = 0  # the view counter that survives a restart
         self.incarnation = 0
         self._sequences: dict[int, int] = {}  # by link number
         self._update_routes(configuration, {})
@@ -347,8 +350,8 @@ class StubManager:
         self._node = node
         self._checker = checker
         self._random = node.world.stream(f"manager{node.id}")
-        self._run = 0
-        self._token = 0
+        self._run = 0  # counts the starts of this manager
+        self._token = 0  # numbers its submissions
         self.is_joined = False
         node.listener = self._on_event
 

@@ -5,8 +5,16 @@ A mutant replaces a function of the core for the duration of a `with` block, so 
 private functions below are the replacements, and `MUTANTS` describes the bug of each. `quorate simulate --mutants`
 lists that registry, and the test applies its entries one by one.
 
-A view is an agreed membership, and a round is one attempt to agree on the next view. The cut is the last message of the
-old view that members deliver before they install the next one. The sequencer is the member that numbers the messages.
+Terms:
+- view: an agreed membership.
+- round: one attempt to agree on the next view. A member *promises* a round by answering its proposal, and then
+  *freezes* (stops delivering).
+- cut: the last message of the old view that members deliver before they install the next one.
+- sequencer: the member that numbers the messages. They travel as *blocks*, and a block is *stable* once all members
+  have it.
+- mark: the number of the highest submission of one run of a sender.
+- incarnation: one start of an engine, which is the process that implements the layer. The manager is its client.
+- changeover: a change of the settings under a running engine.
 """
 
 from __future__ import annotations
@@ -75,11 +83,14 @@ class GroupMutant(msgspec.Struct, frozen=True):
 
 
 def _no_freeze(self: OrderedDelivery) -> None:
+    """Keep delivering messages after this member has reported its state."""
     self.frozen = self.view is None
     self.pending = None
 
 
 def _no_fill(original: Callable[..., bool]) -> Callable[..., bool]:
+    """Install a view without first fetching the missing messages up to the cut."""
+
     def prepare(self: OrderedDelivery, install: wire.Install, now: int) -> bool:
         sections = tuple(
             wire.ViewCut(
@@ -93,12 +104,14 @@ def _no_fill(original: Callable[..., bool]) -> Callable[..., bool]:
 
 
 def _free_on_own_ack(self: OrderLog, stable: int) -> None:
+    """Free blocks as soon as this node has delivered them, although other members may lack them."""
     for number in range(self.stable + 1, self.delivered + 1):
         del self.blocks[number]
     self.stable = max(self.stable, self.delivered)
 
 
 def _accept_lower_round(self: ViewChanges, peer: Any, packet: wire.Propose, now: int) -> None:
+    """Answer a proposal even if a higher round has been promised."""
     if packet.round == self._delivery.key or self._unheard_members(packet.members):
         return
     if packet.round != self.promised:
@@ -110,6 +123,7 @@ def _accept_lower_round(self: ViewChanges, peer: Any, packet: wire.Propose, now:
 
 
 def _install_any_round(self: ViewChanges, peer: Any, packet: wire.Install, now: int) -> None:
+    """Install a view from any newer round, even one that was not promised."""
     if packet.round == self._delivery.key:
         self._delivery.confirm()
     elif packet.round > self._delivery.key and self._delivery.prepare(packet, now):
@@ -118,6 +132,7 @@ def _install_any_round(self: ViewChanges, peer: Any, packet: wire.Install, now: 
 
 
 def _no_mark_merge(marks: conclusion.Marks, group: Any, cut: int) -> None:
+    """Let a member's own mark, or else the first one found, win instead of the highest."""
     for state in group.values():
         for node, run, mark, touched in state.marks:
             if run == state.run or (node, run) not in marks:
@@ -129,6 +144,7 @@ def _cut_is_lowest(group: Any) -> int:
 
 
 def _deliver_over_gaps(self: OrderLog, number: int, block: wire.Block) -> bool:
+    """Skip over missing blocks instead of waiting for them."""
     if number <= self.received or number in self.blocks:
         return False
     self.blocks[number] = block
@@ -141,6 +157,7 @@ def _deliver_over_gaps(self: OrderLog, number: int, block: wire.Block) -> bool:
 
 
 def _stable_by_fastest(self: Sequencer, member: int, received: int, now: int) -> None:
+    """Count a block as stable as soon as any member has acknowledged it."""
     if member in self.acked and self.acked[member] < received <= self.top:
         self.acked[member] = received
         self.acked_at[member] = now
@@ -148,6 +165,7 @@ def _stable_by_fastest(self: Sequencer, member: int, received: int, now: int) ->
 
 
 def _unordered_submissions(self: Sequencer, sender: int, first: int, blocks: Any, bulk: bool) -> None:
+    """Number a sender's blocks in the order of their arrival."""
     stream = self._streams.get(sender)
     if stream is None:
         return
@@ -161,6 +179,8 @@ def _unordered_submissions(self: Sequencer, sender: int, first: int, blocks: Any
 
 
 def _resend_all(original: Callable[..., list[int]]) -> Callable[..., list[int]]:
+    """Ignore the mark in a new view, so that submissions that others may have delivered are sent again."""
+
     def begin_view(self: SubmissionQueue, mark: int) -> list[int]:
         return original(self, 0)
 
@@ -168,6 +188,8 @@ def _resend_all(original: Callable[..., list[int]]) -> Callable[..., list[int]]:
 
 
 def _forget_unsent(original: Callable[..., list[int]]) -> Callable[..., list[int]]:
+    """Forget the submissions in flight when a new view begins."""
+
     def begin_view(self: SubmissionQueue, mark: int) -> list[int]:
         self._sent.clear()
         return original(self, mark)
@@ -176,6 +198,7 @@ def _forget_unsent(original: Callable[..., list[int]]) -> Callable[..., list[int
 
 
 def _no_pause_rule(self: ViewChanges, gap: int, now: int) -> None:
+    """Ignore that this node itself was paused."""
     return
 
 
@@ -184,10 +207,13 @@ def _no_unreachable_members(self: ViewChanges, members: Any) -> tuple[int, ...]:
 
 
 def _wanted_one_way(me: int, hearings: Any, configured: int) -> tuple[int, ...]:
+    """Choose as members all nodes that this one hears, even if they do not hear it."""
     return tuple(sorted(node for node in hearings if node == me or node in hearings[me].hears))
 
 
 def _all_admitted(original: Callable[..., Any]) -> Callable[..., Any]:
+    """Admit any incarnation of a peer without a challenge."""
+
     def admit_any(self: Gatekeeper, peer: Any, link: int, incarnation: int, *rest: Any) -> Any:
         if self._peers[peer].admitted != incarnation:
             self._admit(self._peers[peer], incarnation)
@@ -197,6 +223,8 @@ def _all_admitted(original: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _restart_is_a_loss(original: Callable[..., Any]) -> Callable[..., Any]:
+    """Count a peer's restart as a flap of each of its links."""
+
     def on_packet(self: FailureDetector, node: Any, link_name: str, run: int, is_beat: bool, now: int) -> Any:
         peer = self.peers[node]
         is_new = run not in (peer.run, peer.goodbye_run) and peer.run
@@ -215,6 +243,7 @@ def _newest_of_any(states: Any) -> int:
 
 
 def _large_for_all(self: OrderedDelivery, now: int) -> int:
+    """Use large blocks whatever protocol version the members share."""
     return self._configuration.fragment_large_bytes
 
 
@@ -248,10 +277,13 @@ def _search_once(original: Callable[..., None]) -> Callable[..., None]:
 
 
 def _no_counter(self: ViewChanges, margin: int = 0) -> None:
+    """Do not store the view counter."""
     return
 
 
 def _drop_late_nodes(original: Callable[..., bool]) -> Callable[..., bool]:
+    """Complete a changeover without waiting for the nodes that lack the new settings."""
+
     def proceed(self: Changeover, late: Any, in_use: Any, now: int) -> bool:
         return original(self, (), in_use, now)
 
@@ -259,6 +291,8 @@ def _drop_late_nodes(original: Callable[..., bool]) -> Callable[..., bool]:
 
 
 def _own_pace(original: Callable[..., bool]) -> Callable[..., bool]:
+    """Slow down the heartbeats during a changeover before the other nodes have raised their timeouts."""
+
     def work_out(self: Changeover) -> bool:
         changed = original(self)
         self.current = msgspec.structs.replace(self.current, pace_ms=0)
@@ -272,6 +306,8 @@ def _skip_staying_together(self: ViewChanges, until: int) -> None:
 
 
 def _never_longer(original: Callable[..., None]) -> Callable[..., None]:
+    """Keep a late heartbeat from extending the adaptive token timeout."""
+
     def record_gap(self: AdaptiveTimeout, gap: int, shortest: int, longest: int, now: int) -> None:
         original(self, min(gap, self.wait_ns // 8), shortest, longest, now)
 
@@ -279,10 +315,13 @@ def _never_longer(original: Callable[..., None]) -> Callable[..., None]:
 
 
 def _own_wait(self: FailureDetector) -> int:
+    """Derive the token timeout from this node's own links only."""
     return self.own_wait_ns
 
 
 def _silent_while_asleep(original: Callable[..., bool]) -> Callable[..., bool]:
+    """Count the time for which this node was paused as silence of its peers."""
+
     def is_silent(self: FailureDetector, peer: Any, wait: int, now: int) -> bool:
         self.awake_since = 0
         return original(self, peer, wait, now)
@@ -291,11 +330,14 @@ def _silent_while_asleep(original: Callable[..., bool]) -> Callable[..., bool]:
 
 
 def _everyone_transitional(view: Any, cut: int, group: Any) -> wire.ViewCut:
+    """Count every member with a manager as coming from the previous view, even if that manager has restarted."""
     sources = tuple((n, s.received, tuple(e[0] for e in s.beyond if e[0] <= cut)) for n, s in group.items())
     return wire.ViewCut(view, cut, sources, tuple(n for n, s in group.items() if s.manager))
 
 
+# fault kinds that cause frequent view changes
 _UPHEAVAL = ("congestion", "loss", "cut-one-way", "partition", "crash", "stop")
+# fault kinds that make partitions split and merge
 _MERGES = ("partition", "heal", "loss", "flood", "crash")
 
 MUTANTS: tuple[GroupMutant, ...] = (

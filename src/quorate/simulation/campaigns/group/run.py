@@ -1,8 +1,11 @@
 """Run one seed of the group layer (membership and ordered messaging) simulation: a staggered start, random faults,
 healing, convergence and a quiet period.
 
+Each node has an *engine*, which implements the layer, and a stub *manager*, which submits messages to it. A *view* is
+an agreed membership.
+
 This module decides which faults occur and when. Durations are multiples of the token timeout. The nodes and the cluster
-are in `group`, and the invariants are in `group_checkers`.
+are in the module `cluster`, and the invariants are in `checkers`.
 """
 
 from __future__ import annotations
@@ -141,7 +144,7 @@ class _Faults:
                 for link in network.links:
                     (network.restore if link == inbound_link else network.cut)(peer, node, link)
                     (network.restore if link == outbound_link else network.cut)(node, peer, link)
-        elif kind == "hole":
+        elif kind == "hole":  # an MTU black hole: large datagrams vanish
             network.drop_large_datagrams(node, other_node, rng.choice((250, 600, 1300)))
             network.drop_large_datagrams(other_node, node, rng.choice((250, 600, 1300)))
         elif kind == "partition":

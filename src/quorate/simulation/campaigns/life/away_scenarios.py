@@ -1,8 +1,10 @@
 """Lifecycle scenarios that change the membership or the quorum rules, mostly while a node is offline.
 
-They start from every state: with a node stopped, lost or online, and with or without an arbiter (a third party that
-decides a split) or a tie-breaker. No fault is injected during the change. So no online node may lose its permission to
-run resources, and no node may self-fence later.
+They start from every state: with a node stopped, lost or online ("here"), and with or without an arbiter (a third party
+that decides a split) or a tie-breaker. No fault is injected during the change. So no online node may lose its
+permission to run resources (`rights.keep`), and no node may self-fence later.
+
+`Life` is the running simulation, and a node's manager is its main daemon.
 """
 
 from __future__ import annotations
@@ -23,7 +25,6 @@ CHANGE_NS = 40 * SECOND  # by then a change is complete, or is waiting for a nod
 SELF_FENCE_NS = 80 * SECOND  # longer than a node that may not run resources waits before it self-fences
 LOSS_DETECTION_NS = 20 * SECOND
 
-# A function that returns the new settings. Its last argument names the offline node, or any node if all are online.
 # A function that returns the new cluster-wide settings (`Agreed`). Its last argument names the offline node, or any
 # node if all are online.
 Change = Callable[[Life, Agreed, str], Agreed]
@@ -181,6 +182,7 @@ def _bring_back(life: Life, name: str, node_state: str) -> None:
     # the same machine under another name, or a new machine
     for other in sorted(names - set(life.cluster.nodes)):
         if other == life.cluster.other_name(name):
+            # the fence device's outlet for the old name now switches the renamed machine
             life.cluster.outlets.pop(other, None)
             life.cluster.outlets[name] = other
         life.cluster.add_machine(other, agreed)

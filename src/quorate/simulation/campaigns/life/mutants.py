@@ -1,9 +1,14 @@
 """Mutants (deliberate bugs) in the handling of the cluster-wide settings (`Agreed`). The lifecycle simulation must
 catch each of them.
 
-Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. The
-electorate is the set of voters from which quorum is computed. An arbiter is a third party that decides a split. The
-engine is the membership and messaging layer.
+Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it.
+
+Terms:
+- epoch: the version number of the settings.
+- step: a change takes two steps. Between them, `former` holds the old settings, and both count.
+- electorate: the set of voters from which quorum is computed.
+- arbiter: a third party that decides a split.
+- engine: the membership and messaging layer.
 """
 
 from __future__ import annotations

@@ -1,9 +1,14 @@
 """One run of the lifecycle simulation: a series of membership and settings changes (scenarios), each with a possible
 fault.
 
-After each scenario all faults are healed, and the cluster must become idle and consistent. `Agreed` holds the
-cluster-wide settings, and its epoch is their version number. A change takes two steps: between them, `Agreed.former`
-holds the old settings. An arbiter is a third party that decides a split.
+After each scenario all faults are healed, and the cluster must become idle and consistent.
+
+Terms:
+- `Agreed`: the cluster-wide settings. Their epoch is their version number, and `awaited` lists the nodes that were
+  added but have not joined yet.
+- step: a change takes two steps. Between them, `Agreed.former` holds the old settings.
+- manager, engine: a node's main daemon, and its membership layer. A view is an agreed membership.
+- arbiter: a third party that decides a split.
 """
 
 from __future__ import annotations
@@ -159,10 +164,11 @@ class Life:
             self._split_mid_change(self.world.now + FAULT_WINDOW_MS * MILLISECOND, self.rng.random() < 0.5)
 
     def _split_for_change(self, new_settings: Agreed) -> list[str]:
-        """Split the cluster, in half of the cases, if two partitions could each consider itself the majority during
-        this change.
+        """Perhaps split the cluster so that, during this change, each of two partitions could consider itself the
+        majority.
 
-        Return the nodes that will receive the change, or an empty list if there is no split.
+        If such a split exists, it is made in half of the cases. Return the nodes that will receive the change, or an
+        empty list if there is no split.
         """
         current_settings = self.cluster.agreed_settings(first_node := min(self.members, key=id_of))
         partitions = (
@@ -348,7 +354,8 @@ class Life:
     def _explain_waiting(self, resource: str) -> str:
         """Return what the cluster is waiting for according to any member's status, in the format of `quorate explain`.
 
-        Apart from that, a service is down only if fencing is disabled, and then `quorate explain` names that option.
+        In this simulation, the only other valid reason for a service to be down is that fencing is disabled. The real
+        `quorate explain` names that option, so it counts as an explanation here too.
         """
         managers = [node.manager for node in self.cluster.nodes.values() if node.manager is not None]
         wait_codes = [item.code for manager in managers for item in manager.waiting_for.current_waits(self.world.now)]

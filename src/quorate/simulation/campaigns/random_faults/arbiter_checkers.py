@@ -1,8 +1,17 @@
 """Check the rules about arbiters, and the permissions to run resources and to fence that follow from them.
 
-The random-faults simulation installs this checker. An arbiter is a third party that decides a split. It grants its vote
-to one partition for the time of a lease, objects to a failover, or postpones it. A node's `rights` are its current
-permissions, and its promise is the time within which it must self-fence.
+The random-faults simulation installs this checker.
+
+Terms:
+- arbiter: a third party that decides a split. It *grants* its vote to one partition for the time of a lease, objects to
+  a failover, or postpones it.
+- manager: a node's main daemon. Its `situation` is what it knows about the cluster.
+- view: an agreed membership.
+- rights: a node's current permissions. A node is *deliberating* while it keeps its resources and waits for an arbiter's
+  decision.
+- promise: the time (`off_ms`) within which a node must self-fence. The `owed` promise is the one that currently binds
+  it.
+- defence: the plan's protection against split brain.
 """
 
 from __future__ import annotations
@@ -162,6 +171,7 @@ class ArbiterChecker(Observer):
         if manager is None or not manager.promises.owed.off_ms or not _is_active(node, now) or not exclusive_resources:
             self._unpermitted_since.pop(name, None)
             return
+        # `why` gives the reason for each missing permission
         if not manager.situation.synced or dict(manager.situation.rights.why).get("fence") != "votes":
             self._unpermitted_since.pop(name, None)
             return

@@ -2,9 +2,13 @@
 processes.
 
 Each seed uses a random subset of the faults (swarm testing). A run has three phases. First the cluster forms and is
-configured. Then faults happen at random. Finally everything heals, and the cluster must converge within a time limit. A
-recipe is a named defence against split brain, such as fencing or an arbiter (a third party that decides a split). A
-mutant is a deliberate bug that the simulation must catch.
+configured. Then faults happen at random. Finally everything heals, and the cluster must converge within a time limit.
+
+Terms:
+- recipe: a named defence against split brain, such as fencing or an arbiter (a third party that decides a split).
+- mutant: a deliberate bug that the simulation must catch.
+- engine: the membership layer. "views" is a fast model of the heartbeat engine.
+- rounds: the number of faults in a plan for `--self-fencing`. It is 0 in other plans.
 """
 
 from __future__ import annotations

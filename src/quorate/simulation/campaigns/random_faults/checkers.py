@@ -1,7 +1,9 @@
 """Checkers for the invariants that must hold throughout a run with random faults.
 
-Each checker observes the simulated cluster and raises `Violation`. docs/simulation.md lists the violation codes. A view
-is the membership that the nodes of a partition have agreed on.
+Each checker observes the simulated cluster and raises `Violation`. docs/simulation.md lists the violation codes.
+
+A node's manager is its main daemon, and its engine is its membership layer. A view is the membership that the nodes of
+a partition have agreed on. A `SeedPlan` holds the size, settings and fault kinds of the run.
 """
 
 from __future__ import annotations
@@ -20,8 +22,10 @@ from quorate.simulation.world import Violation
 
 from .plan import SeedPlan
 
-PLAIN_CUTS = frozenset({"partition"})  # both partitions notice at once, and nothing else is slow or broken
-# by then votequorum's callbacks have arrived, and a view that reflects them has begun
+# With only these faults, both partitions notice at once, and nothing else is slow or broken.
+PLAIN_CUTS = frozenset({"partition"})
+# How long after votequorum has denied quorum the nodes must know it. By then its callbacks have arrived, and a view
+# that reflects them has begun.
 VETO_KNOWN_NS = 3 * SECOND
 
 
@@ -35,9 +39,10 @@ class SingleOwnerChecker(Observer):
 
     A machine that a fence device has falsely reported as off does not count.
 
-    Nothing can reset a paused machine whose watchdog is paused too. It may share a service until its feeder (the
-    process that feeds the watchdog) runs again, or for its promised self-fencing time if its clock was stopped as well
-    (rule 9 of docs/decisions/0500-self-fencing-promises.md).
+    Nothing can reset a paused machine whose watchdog is paused too. Such a machine may share a service until its feeder
+    (the process that feeds the watchdog) runs again. If its clock was stopped as well, it may do so for the additional
+    time within which it has promised to self-fence (`off_ms`). See rule 9 of
+    docs/decisions/0500-self-fencing-promises.md.
     """
 
     def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
@@ -193,8 +198,8 @@ class FencingChecker(Observer):
             )
 
     def _check_trust(self, by: str, target: str, device: str) -> None:
-        """Check that a device that once falsely reported a node off is not trusted for a node that is not online to
-        contradict it.
+        """Check that a device that once falsely reported a node as off is used only against online nodes. An online
+        node can contradict another false report, and a lost one cannot.
         """
         manager = self._cluster.nodes[by].manager
         assert manager is not None
@@ -208,8 +213,8 @@ class FencingChecker(Observer):
     def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
         """Check that one of two nodes survives if a network split is the only fault.
 
-        With no-quorum-policy=ignore, more than two nodes may split into partitions that each consider the rest to be
-        heavier.
+        A cluster of more than two nodes with no-quorum-policy=ignore is exempt. It may split into several partitions,
+        and then the fence race has no clear winner.
         """
         fenced_at, fencing_node = self._fencings.get(by, (-1, ""))
         self._fencings[target] = (self._cluster.world.now, by)

@@ -1,8 +1,11 @@
 """The cluster of one simulation run with random faults.
 
 It is built from a `SeedPlan` (the size, settings and fault kinds that a seed has drawn), and has invariant checkers, an
-unreliable fence device and a client. Faults and scenarios use its methods to send an administrator's requests. `Agreed`
-holds the cluster-wide settings.
+unreliable fence device and a client. Faults and scenarios use its methods to send an administrator's requests.
+
+`Agreed` holds the cluster-wide settings. A node's manager is its main daemon, and its engine is its membership layer
+("views" is a fast model of the heartbeat engine). The plan's `defence` is its protection against split brain. A fork is
+a configuration that a node has saved because it diverged from the cluster's.
 """
 
 from __future__ import annotations
@@ -124,7 +127,7 @@ class PlannedCluster(SimulatedCluster):
 
     def _first_configuration(self) -> SimulatedConfiguration:
         plan, names, wait_s = self.plan, list(self.nodes), self.plan.defence.watchdog_wait_s
-        if plan.rounds:
+        if plan.rounds:  # a run of `--self-fencing`
             return single_service_configuration(
                 names,
                 stonith=plan.stonith,

@@ -1,9 +1,15 @@
 """Mutants (deliberate bugs) of the cluster core. The simulator must catch each one, or its passing runs prove nothing.
 
 A mutant patches functions of the core for the duration of a run, so the core needs no hooks for it. The decorator
-describes the bug and says which runs expose it. The mutant's name is its function name with hyphens. The core keeps the
-CIB in a replicated log. A view is an agreed membership, and a lineage identifies the history of the log when partitions
-merge.
+describes the bug and says which runs expose it. The mutant's name is its function name with hyphens.
+
+The core keeps the CIB in a replicated log. Terms:
+- manager, engine: a node's main daemon, and its membership layer.
+- view: an agreed membership. Its *epoch* is its number.
+- lineage: the epoch of a view that may change the configuration. It identifies the history of the log when partitions
+  merge.
+- hello: the message in which a member describes its state when a view begins.
+- source: the member whose state wins a merge.
 """
 
 from __future__ import annotations

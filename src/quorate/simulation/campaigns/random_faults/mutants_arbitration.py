@@ -2,8 +2,10 @@
 expiry.
 
 An arbiter is a third party that decides a split: it either grants its vote to one partition for the time of a lease, or
-vetoes a failover. Each function returns the patches of one mutant. Its decorator describes the bug, and names the
-faults (`kinds`) and the split-brain defences (`recipes`) that expose it. See `mutants`.
+vetoes a failover. A view is an agreed membership, and the electorate is the set of voters.
+
+Each function returns the patches of one mutant. Its decorator describes the bug, and names the faults (`kinds`) and the
+split-brain defences (`recipes`, see `plan`) that expose it. See `mutants`.
 """
 
 from __future__ import annotations

@@ -65,6 +65,7 @@ def _arbiter(kind: str, *, hold: bool = False, **options: str) -> Arbiter:
     )
 
 
+# an arbiter that objects if a node cannot reach a reference address
 _REFERENCE_ARBITER = _arbiter("reference", addresses="192.0.2.1")
 _DELAY_ARBITER = _arbiter("delay", alarm_ms="5000", takeover_ms="20000")
 

@@ -1,9 +1,16 @@
 """Check the rules about self-fencing: promises are kept, and no node is reset or fenced without need.
 
-The random-faults simulation installs these checkers. A promise is a node's guarantee that it resets itself within a
-stated time unless it is renewed by heartbeats or by the grant of an arbiter (a third party that decides a split). The
-feeder is the process that feeds the watchdog and so enforces the promise. A node's `owed` promise is the one that
-currently binds it.
+The random-faults simulation installs these checkers.
+
+Terms:
+- promise: a node's guarantee that it resets itself within a stated time (`off_ms`) unless it is renewed. A node
+  *states* its promise to the others, and its `owed` promise is the one that currently binds it.
+- renewal: an answer from a majority of the votes, by heartbeats or by an arbiter's grant.
+- arbiter: a third party that decides a split by granting its vote to one partition.
+- feeder: the process that feeds the watchdog and so enforces the promise. Its `terms` are its instructions from the
+  manager (the node's main daemon).
+- view: an agreed membership.
+- serving node: the node that runs the services.
 """
 
 from __future__ import annotations
@@ -28,7 +35,8 @@ FEEDER_CYCLE_NS = (
     SECOND  # The watchdog may fire one feeder cycle early, and the feeder learns of a stop one cycle late.
 )
 CALM_NS = 10 * SECOND  # by then a permanently held grant has moved to the node with the service
-# the serving node survives if a new fence device refuses for this long (docs/fencing.md)
+# The serving node must survive even if a fence device that has never fenced refuses its requests for this long
+# (docs/fencing.md).
 RETRIES_NS = 2 * SECOND
 
 
@@ -253,7 +261,7 @@ class ServingNodeChecker(Observer):
         self._survivor: _Survivor | None = None
         self._disturbed_at = 0  # the time of the last fault or service start
         self._first_attempt_at: int | None = None  # the first fencing attempt since the cut
-        self._is_device_new = True
+        self._is_device_new = True  # the fence device has not powered off any node yet
 
     def on_service_started(self, node: str, resource: str) -> None:
         self._disturbed_at = self._cluster.world.now

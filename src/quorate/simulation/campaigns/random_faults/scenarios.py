@@ -2,7 +2,10 @@
 
 A scenario is a short script of faults and commands. It creates a situation that would almost never arise by chance.
 Each returns a description of what it did, or "" if it could do nothing. `cluster.excuse()` tells the checkers that a
-node was affected by a fault and so may be fenced. An arbiter is a third party that grants its vote to one partition.
+node was affected by a fault and so may be fenced.
+
+A node's manager is its main daemon, and its engine is its membership layer. A view is an agreed membership. An arbiter
+is a third party that grants its vote to one partition.
 """
 
 from __future__ import annotations
@@ -194,7 +197,11 @@ def set_random_attribute(cluster: PlannedCluster, rng: random.Random) -> str:
 
 
 def force_write(cluster: PlannedCluster, rng: random.Random) -> str:
-    """Force a write without quorum. This is a deliberate fork, which may lose a merge but must be kept somewhere."""
+    """Force a write without quorum.
+
+    The node's configuration then diverges from the cluster's on purpose (a fork). It may be replaced when the
+    partitions merge, but a copy must be kept somewhere.
+    """
     name = random_running_node(cluster, rng)
     if name is None or cluster.nodes[name].manager is None:
         return ""

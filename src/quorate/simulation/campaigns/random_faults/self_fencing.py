@@ -1,11 +1,18 @@
-"""The runs of `quorate simulate --self-fencing`: failover that relies on a lost node's promise, under faults that
-outlast the waits.
+"""The runs of `quorate simulate --self-fencing`, which test failover that relies on a lost node resetting itself. The
+faults last longer than the time for which the other nodes wait before they fail over.
 
-A promise is a node's guarantee that it resets itself within a stated time when it loses quorum. An arbiter is a third
-party that grants its vote to one partition. The rules are in docs/decisions/0500-self-fencing-promises.md.
+Terms:
+- promise: a node's guarantee that it resets itself within a stated time when it loses quorum. A promise with a longer
+  time is weaker. The rules are in docs/decisions/0500-self-fencing-promises.md.
+- arbiter: a third party that gives its vote to one partition. That vote is the grant.
+- recipe: a named cluster setup with one kind of split-brain defence.
+- manager, engine: the two main processes of a node, which correspond to Pacemaker and Corosync.
+- view: a membership that the nodes have agreed on.
+- lineage: a stretch of the replicated configuration log, comparable to a Raft term. Its number is the epoch.
+- script: a generator that injects a sequence of faults and yields the times to wait, in nanoseconds.
 
 A run has one service and a few rounds. Each round starts a script or an ordinary fault, often while the previous one is
-still active. A script is a generator that yields the times to wait, in nanoseconds.
+still active.
 """
 
 from __future__ import annotations
@@ -50,6 +57,7 @@ def _random_duration_ns(rng: random.Random, low: int, high: int) -> int:
 
 def _failover_ns(cluster: PlannedCluster) -> int:
     """Return the longest time that a failover can take, given the promises that currently bind the nodes."""
+    # `owed.off_ms` is the time within which the node has promised to stop running services.
     promised_ms = (node.manager.promises.owed.off_ms for node in cluster.nodes.values() if node.manager is not None)
     lease_ns = LEASE_NS if cluster.arbiters.voting_models else 0
     return max([7_000, *promised_ms]) * MILLISECOND + 2 * cluster.plan.token_ms * MILLISECOND + lease_ns + 3 * SECOND
@@ -72,7 +80,7 @@ def _cut_from_arbiters(cluster: PlannedCluster, *nodes: str) -> None:
     """Cut exactly these nodes off from the arbiters."""
     if cluster.arbiters.models:
         cluster.world.note("fault", f"{' '.join(nodes) or 'no node'} is cut from the arbiters")
-        cluster.excuse()
+        cluster.excuse()  # Tell the checkers that a node may be fenced because of this fault.
     for model in cluster.arbiters.models.values():
         model.cut_off_nodes = set(nodes)
 
@@ -227,7 +235,9 @@ def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def option_alone(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """Change an option in a partition that has quorum through a grant, just as that partition loses the arbiter."""
+    """Weaken an option in a partition that has quorum only with the arbiter's vote, just as that partition loses the
+    arbiter.
+    """
     node, (name, weaker, _) = _pick_serving_node(cluster, rng), _draw_option(rng)
     half = _pick_half_with(cluster, rng, node)
     _inject(cluster, Partition.isolating(cluster, half))
@@ -368,7 +378,9 @@ def watchdog_missing(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def hung_manager(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """Hang the serving node's manager for longer than its grace period and its promise, while its engine keeps running."""
+    """Hang the serving node's manager while its engine keeps running. The hang outlasts both the manager's grace period
+    and the time in which the node has promised to reset itself.
+    """
     duration = 25 * SECOND + int(_failover_ns(cluster) * rng.uniform(0.3, 1.5))
     _inject(
         cluster, StopProcess(node=_pick_serving_node(cluster, rng), which="manager", ns=duration, is_killable=False)
@@ -377,8 +389,8 @@ def hung_manager(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """Hang a manager between its decision to start the service and the start. It is cut off, and resumes after the
-    failover.
+    """Hang a manager after it has decided to start the service, but before it runs the start. Its node is then cut off,
+    and the manager resumes after the failover.
     """
     serving_node, duration = _pick_serving_node(cluster, rng), int(_failover_ns(cluster) * rng.uniform(0.5, 2))
 
@@ -397,8 +409,9 @@ def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def leave_serving(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """Stop the serving node's cluster software while its service is unmanaged, around a cut from the other nodes or the
-    arbiter.
+    """Make the service unmanaged, and then stop the cluster software on the serving node.
+
+    The node is cut off from the other nodes and the arbiters before, between or after those two actions.
     """
     node, cut_step = _pick_serving_node(cluster, rng), rng.choice(("before", "between", "after"))
     if rng.random() < 0.5:
@@ -509,6 +522,7 @@ def plan_for(
 def run_rounds(cluster: PlannedCluster) -> None:
     """Run the plan's rounds until the last script has finished."""
     world, rng = cluster.world, cluster.rng
+    # If true, other clusters draw fencing tokens from the same counter, so the tokens jump.
     cluster.arbiters.shares_tokens = rng.random() < 0.3
     cluster.in_fault_phase = True
     for kind in cluster.plan.kinds:

@@ -26,7 +26,8 @@ SERVICE = "service1"
 SEEDS = 10
 BOTH_OFF = "both go down"
 SLOW_MS = 4_000  # the latency of a slow fence device, as a BMC may have
-SETTLED_S = 10  # by then a permanently held grant has moved to the node with the service
+# By then, an arbiter's vote that one node holds permanently has moved to the node with the service.
+SETTLED_S = 10
 OBSERVATION_S = 120
 STEP_NS = 200 * MILLISECOND
 
@@ -49,7 +50,7 @@ def _isolate(cluster: PlannedCluster, serving: str) -> None:
 
 
 def _cut_power(cluster: PlannedCluster, serving: str) -> None:
-    PowerCut(node=serving, is_cord_out=True).inject(cluster)
+    PowerCut(node=serving, is_cord_out=True).inject(cluster)  # The power cord is pulled.
 
 
 def _cut_power_and_device(cluster: PlannedCluster, serving: str) -> None:

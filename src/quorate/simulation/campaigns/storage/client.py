@@ -3,7 +3,10 @@
 It writes blocks, and retries the writes of a lost connection over its other path. The timeouts are open-iscsi's
 defaults in their most dangerous combination: the client pings after 5 s of silence, and switches to the other path 7 s
 after the last ping that reached the controller. `docs/decisions/0170-storage-fronts.md` explains why that limit
-matters. `Shelf` models the shared disks, and `KernelState` is the state of a controller's volume export.
+matters.
+
+`Shelf` models the shared disks. `KernelState` is the state of a controller's volume export, which is the device between
+the volume and its clients.
 """
 
 from __future__ import annotations

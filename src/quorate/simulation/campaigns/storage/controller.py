@@ -1,12 +1,17 @@
-"""A simulated storage controller: its kernel, which handles requests, and the holder process that drives the volume
-export.
+"""A simulated storage controller: its kernel, which handles requests, and the process that drives the volume export.
 
-`VolumeExport` is the state machine of the volume export, and the holder process runs it. The controller that owns the
-disks "lends" the volume: it exports it to its peer (the borrower), which forwards its own clients' requests there. The
-loaded `Table` decides whether the kernel fails, queues, executes or forwards a request.
+Terms:
+- volume export: the device-mapper device between a volume and its clients. `VolumeExport` is its state machine.
+- holder: the process that runs that state machine (called the keeper in other modules).
+- guardian: the process that starts a new holder when the holder has died.
+- step: one change to the kernel's state that the state machine asks for. Only one step runs at a time.
+- lend: the controller that owns the disks exports the volume to its peer (the borrower). The borrower forwards its own
+  clients' requests there.
+- table: the device-mapper table. It decides whether the kernel fails a request (`FAIL`), queues it (`WAIT`), executes
+  it (`REAL`) or forwards it to the peer (`REMOTE`).
 
-The kernel keeps working without the holder process. A frozen controller buffers what arrives and executes it when it
-resumes. That is the source of ghost writes: stale writes that overwrite newer data.
+The kernel keeps working without the holder. A frozen controller buffers the requests that arrive, and executes them
+when it resumes. That is the source of ghost writes: stale writes that overwrite newer data.
 """
 
 from __future__ import annotations
@@ -28,9 +33,9 @@ from .shelf import Shelf
 
 POLL_NS = SECOND
 SILENT_NS = PING_NS + SECOND  # a client counts as silent after its ping is due, but before it gives up
-BORROWER_SILENT_NS = 3 * SECOND
-REMOTE_TIMEOUT_NS = 3 * SECOND
-DRAIN_NS = 8 * SECOND
+BORROWER_SILENT_NS = 3 * SECOND  # the borrower counts as silent after this long without contact
+REMOTE_TIMEOUT_NS = 3 * SECOND  # a forwarded request fails if the peer has not replied by then
+DRAIN_NS = 8 * SECOND  # how long a step may wait for the requests in flight
 Reply = Callable[[bool], None]
 
 
@@ -63,7 +68,7 @@ class Kernel:
         self.reset()
 
     def reset(self) -> None:
-        self.facts = KernelState()
+        self.facts = KernelState()  # the current state of the volume export
         self.queue: list[Request] = []
         self.connections: list[Connection] = []
         self.export_id = self.session_export_id = self.discovered_export_id = self.table_loaded_at = 0
@@ -77,6 +82,7 @@ class Kernel:
         request, table = Request(write, path, reply), self.facts.table
         if table is Table.FAIL:
             reply(False)
+        # `is_flowing` is false once the path behind the table has failed.
         elif table is Table.WAIT or not self.facts.is_flowing:
             self.queue.append(request)
         elif table is Table.REAL:
@@ -220,13 +226,14 @@ class Controller:
         self.computer.switch_on()
         self.kernel = Kernel(name, world, shelf, self.computer)
         self.export: VolumeExport | None = None
-        self.slow_until = 0
+        self.slow_until = 0  # steps are slow until this time
+        # the total time spent frozen, and the start of the current freeze
         self.frozen_ns = self._paused_at = 0
         self.steps_to_fail = 0  # this many of the next steps fail
         self._replies: dict[int, Callable[[int], None]] = {}
         self._number = 0
         self._step: interface.Step | None = None
-        self._clients = Clients(SILENT_NS)
+        self._clients = Clients(SILENT_NS)  # tracks the client connections, to detect a lost client
         self._peer_contact_at = 0
 
     @property
@@ -293,6 +300,8 @@ class Controller:
                 )
                 return
             error, is_done = "requests that are under way do not end", False
+        # A `checked` table change is skipped if a client was lost, because that client may have retried its requests
+        # elsewhere.
         elif isinstance(step, interface.LoadTable) and step.checked and self.has_lost_client():
             client_lost, is_done = True, False
         if is_done and self.steps_to_fail:
@@ -307,6 +316,7 @@ class Controller:
         self._dispatch(interface.Done(facts=self.kernel.observed_facts(), error=error, client_lost=client_lost))
 
     def has_lost_client(self) -> bool:
+        """Return whether a client's connection has closed or gone silent since I/O last flowed."""
         now, kernel = self.world.now, self.kernel
         established = {
             str(connection.number): connection.silent_ns(now)
@@ -333,13 +343,13 @@ class Controller:
             borrower_silent=now - self._peer_contact_at >= BORROWER_SILENT_NS,
             journal_copies=self.shelf.copies,
         )
-        self.computer.set_timer("look", now + POLL_NS, self._poll)
+        self.computer.set_timer("look", now + POLL_NS, self._poll)  # "look" is the name of the poll timer.
         self._dispatch(event)
 
     def kill_holder(self, *, is_guarded: bool = True) -> None:
         """Kill the holder process. A step that it has begun may still be executed.
 
-        Its guardian process starts a new one, unless it has died too.
+        The guardian may start a new holder. With `is_guarded=False`, the guardian has died too.
         """
         if self.export is None:
             return

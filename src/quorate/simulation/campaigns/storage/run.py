@@ -1,8 +1,15 @@
-"""One run of the storage simulation: an administrator moves the RAID set, controllers and cables fail, and further
-faults overlap.
+"""One run of the storage simulation, in which two controllers share a RAID set ("the set") and one client writes to it.
 
-After each scenario all faults are healed, and the pair must serve writes again. A controller "holds" when it queues its
-clients' requests during a move, and "lends" when it exports the volume to its peer.
+An administrator moves the set, controllers and cables fail, and further faults overlap. After each scenario all faults
+are healed, and the pair must serve writes again.
+
+Terms:
+- hold: a controller queues its clients' requests during a move.
+- lend: the controller that owns the set exports the volume to its peer, which forwards requests there.
+- holder process: the process on each controller that drives the export of the volume.
+- real, remote: the states of a controller that serves requests from the disks, or forwards them to its peer.
+- journal: the set's write journal, which normally has two copies. In write-back mode, it acknowledges writes before
+  they are on the disks.
 """
 
 from __future__ import annotations
@@ -25,8 +32,9 @@ from .shelf import Shelf
 
 FORMATION_TIMEOUT_NS, SETTLE_TIMEOUT_NS = 30 * SECOND, 120 * SECOND
 HOLD_SLACK_S = 12  # allows for a hung step, or for a holder process that the next monitor restarts
-MIRROR_SLACK_S = 5
+MIRROR_SLACK_S = 5  # how long the journal may stay in write-back mode with only one copy
 NEEDLESS_HOLD_S = 10  # the longest hold after a move was cancelled
+# the steps of a move, in order
 STEPS = ("pre-demote", "demote", "stop-set", "start-set", "promote", "post-promote")
 
 
@@ -49,6 +57,7 @@ class Pair:
     def __init__(self, seed: int, kinds: tuple[str, ...] = ()) -> None:
         self.seed = seed
         self.rng = random.Random(f"{seed}/storage")
+        # the virtual clock and event queue, and the shared disks
         self.world, self.shelf = World(seed), Shelf()
         self.client = Client(self.world, self.shelf, self.rng)
         self.controllers = {
@@ -61,9 +70,12 @@ class Pair:
         self.outcome = StorageOutcome(seed=seed)
         self.faults_disabled = False  # no new fault may be injected
         self._kinds = kinds
+        # for how many seconds each controller has been holding requests
         self._held_s = dict.fromkeys(self.controllers, 0)
-        self._needless_hold_s = dict.fromkeys(self.controllers, 0)  # it holds while its peer serves and lends
-        self._single_copy_s = 0  # the journal is in write-back mode with one copy
+        # for how many seconds each controller has held requests although its peer serves and lends
+        self._needless_hold_s = dict.fromkeys(self.controllers, 0)
+        # for how many seconds the journal has been in write-back mode with one copy
+        self._single_copy_s = 0
 
     def run(self, scenarios: Mapping[str, Callable[[Pair], str]]) -> StorageOutcome:
         try:
@@ -120,7 +132,7 @@ class Pair:
         self.faults_disabled = True
         self.scheduler.on_step = lambda name: None
         self.client.unplugged_controllers.clear()
-        self.controllers["c1"].kernel.wires["between"] = True
+        self.controllers["c1"].kernel.wires["between"] = True  # Restore the cable between the controllers.
         self.shelf.copies = 2
         for controller in self.controllers.values():
             controller.steps_to_fail = controller.slow_until = 0

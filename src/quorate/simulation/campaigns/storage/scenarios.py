@@ -1,9 +1,17 @@
 """Scenarios of the storage simulation, in which two controllers share a RAID set ("the set") and one client writes to
-it.
+it. The client has a path to each controller.
 
-Each scenario returns a summary of what it did, and most add a second fault during the recovery. Its function name is
-its name on the command line. The holder process drives the volume export on a controller. D2, D3 and D4 refer to
-docs/scenarios.md.
+Terms:
+- move: a switchover of the set to the other controller. Its steps are listed in `run.STEPS`.
+- hold: a controller queues the client's requests, for example during a move.
+- holder process: the process that drives the export of the volume on a controller. Scenario names and trace messages
+  call it the keeper.
+- journal: the set's write journal, which normally has two copies.
+- D2, D3, D4: scenarios in docs/scenarios.md. In D2 a controller dies. In D3 a port fails, and sets move while clients
+  write. In D4 a controller comes back, and then gets its sets back.
+
+The name of a scenario's function is its name on the command line. Most scenarios add a second fault during the
+recovery. Each returns a summary that the trace prints after the scenario's name, as in "power: of c1 is cut".
 """
 
 from __future__ import annotations
@@ -67,19 +75,20 @@ def _plug_in_client(pair: Pair, controller: Controller) -> None:
 
 
 def _cut_interconnect(pair: Pair) -> None:
+    # "between" is the cable between the two controllers.
     pair.controllers["c1"].kernel.wires["between"] = False
 
 
 @register_scenario
 def move(pair: Pair) -> str:
-    """Move the set to the other controller (D3, and the second half of D4)."""
+    """Move the set to the other controller while the client writes (as in D3, and when a set is given back in D4)."""
     pair.scheduler.preferred_node = pair.standby_controller.name
     return f"to {pair.scheduler.preferred_node}, {_schedule_fault(pair)}"
 
 
 @register_scenario
 def power(pair: Pair) -> str:
-    """Cut the power of the serving controller (D2) or of its peer. It comes back as the controller without the set
+    """Cut the power of the serving controller (D2) or of its peer. That controller later comes back without the set
     (D4).
     """
     controller = pair.rng.choice((pair.serving_controller, pair.serving_controller, pair.standby_controller))
@@ -111,8 +120,9 @@ def freeze(pair: Pair) -> str:
 
 @register_scenario
 def called_off(pair: Pair) -> str:
-    """Notify the peer that the set will move, and then do not move it, as when the serving controller is lost for a
-    moment.
+    """Cancel a move: notify the peer that the set will move, and then leave the set where it is.
+
+    This happens when the serving controller is lost for a moment.
     """
     owner, peer = pair.serving_controller, pair.standby_controller
     peer.run_action(
@@ -127,14 +137,19 @@ def called_off(pair: Pair) -> str:
 
 @register_scenario
 def long_hold(pair: Pair) -> str:
-    """Begin a move and interrupt it. Meanwhile the client loses the demoted controller and finds it again."""
+    """Make the demoted controller hold requests for a long time, by losing the DC in the middle of a move.
+
+    Meanwhile the client's cable to that controller is unplugged and plugged in again. Sometimes the controller's holder
+    process dies too.
+    """
     old_owner, seconds = pair.serving_controller, pair.rng.randint(8, 14)
     pair.scheduler.preferred_node = pair.standby_controller.name
     loses_holder = pair.rng.random() < 0.4
 
     def inject() -> None:
         pair.scheduler.lose_dc(pair.rng.choice((16, 18, 20, 30) if loses_holder else (10, 12, 14, 30)) * SECOND)
-        pair.world.after(SECOND, lambda: _unplug_client(pair, old_owner))  # by then it holds a request for each block
+        # After one second, the old owner has queued a request for each block.
+        pair.world.after(SECOND, lambda: _unplug_client(pair, old_owner))
         pair.world.after((seconds + 1) * SECOND, lambda: _plug_in_client(pair, old_owner))
         if loses_holder:
             pair.world.after(3 * SECOND, lambda: old_owner.kill_holder(is_guarded=False))
@@ -146,9 +161,11 @@ def long_hold(pair: Pair) -> str:
 
 @register_scenario
 def still_hold(pair: Pair) -> str:
-    """Freeze the demoted controller long enough to lose its disks, but not always its clients. No node is fenced.
+    """Freeze the demoted controller while it holds requests. No node is fenced.
 
-    When it resumes, it executes its last instruction, which was to forward the queued requests.
+    The freeze lasts long enough for the other controller to take the disks. It does not always last long enough for the
+    client to give up its connection. When the controller resumes, it executes its last instruction, which was to
+    forward the queued requests.
     """
     pair.scheduler.fences = False
     old_owner, seconds = pair.serving_controller, pair.rng.randint(4, 12)
@@ -167,8 +184,8 @@ def still_hold(pair: Pair) -> str:
 
 @register_scenario
 def far_path(pair: Pair) -> str:
-    """Let the client write through the controller without the set, and freeze that controller with requests in its
-    memory.
+    """Let the client use the indirect path, through the controller that does not own the set. Then freeze that
+    controller while it has requests in its memory.
 
     The client continues through the owner of the set, and then the frozen controller resumes.
     """
@@ -197,7 +214,7 @@ def between(pair: Pair) -> str:
 
 @register_scenario
 def keeper(pair: Pair) -> str:
-    """Kill the process that holds the volume export on one controller."""
+    """Kill the holder process on one controller."""
     controller = pair.rng.choice(tuple(pair.controllers.values()))
     controller.kill_holder()
     return f"of {controller.name} is killed"
@@ -205,8 +222,9 @@ def keeper(pair: Pair) -> str:
 
 @register_scenario
 def mirror(pair: Pair) -> str:
-    """Leave the journal with one copy. There is no second fault, because the journal does not promise to survive one
-    within these seconds.
+    """Lose one of the journal's two copies.
+
+    No second fault is added. The journal is not guaranteed to survive another fault within seconds of losing a copy.
     """
     pair.shelf.copies = 1
     return "one copy"

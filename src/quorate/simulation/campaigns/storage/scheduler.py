@@ -1,8 +1,11 @@
-"""A model of the cluster as the volume exports of the storage simulation see it: ownership of the RAID set ("the set"),
-notifications, promotion and fencing.
+"""A model of the cluster's scheduler for the storage simulation, in which two controllers share a RAID set ("the set").
+
+It models the ownership of the set, notifications, promotion and fencing. Each controller has a volume export, which is
+the device between the volume and its clients. The export is promoted on the controller that owns the set. makeRAID is
+the resource agent of the set, and `Shelf` models the shared disks.
 
 The actions run in Pacemaker's order for an ordered, colocated promotable clone with notifications. The scheduler knows
-the state of an export from action results and monitors. After an interruption it probes all of them again.
+the state of an export from action results and monitors. After an interruption it probes all exports again.
 """
 
 from __future__ import annotations
@@ -121,6 +124,7 @@ class Scheduler:
         stale_nodes = [name for name in self.shelf.active_controllers if name != self.shelf.owner and name in online]
         for name in sorted(stale_nodes):  # makeRAID's monitor finds that the reservation is lost
             yield from self._demote(name, online)
+            # With the "real" table, the export still sends requests to the local volume.
             if self.controllers[name].kernel.facts.table.value != "real":
                 self.shelf.stop(name)
 

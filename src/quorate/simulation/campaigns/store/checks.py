@@ -1,14 +1,22 @@
-"""The invariants of the two-node store, checked against the simulator's ground truth.
+"""The invariants of the replicated two-node key-value store, checked against the simulator's ground truth.
 
-A node is "open" when it serves requests. A claim is a named lock that one node holds. `ReplicaSet` is the in-sync replica
-set: the disks that hold all values. Its generation grows with each change of that set.
+Terms:
+- open: a node is open while it serves requests.
+- continue alone: to serve requests without the peer.
+- boot: one period for which a node is up, from power-on to power-off.
+- revision: the version number of the whole store, as in etcd.
+- claim: a named lock that one node holds, and under which a job runs.
+- in-sync replica set (`ReplicaSet`; "crew" in violation codes): the disks that hold all values. Its generation grows
+  with each change of that set.
+- disabled store: what runs in place of the store after the store has raised an exception.
 
+Invariants:
 1. The history of each key is linearizable: replies carry revisions, each revision has the same content on both nodes,
-and a later request never gets an older revision.
+   and a later request never gets an older revision.
 2. An open node has every acknowledged change. While one node continues alone, the other is not open.
 3. A claim never belongs to two boots that both have power.
-4. No lease expires earlier than its TTL after the last confirmed renewal, unless its boot is off. A lease that was
-reported as expired never returns.
+4. No lease expires earlier than its TTL after the last confirmed renewal, unless the boot that owns it has ended. A
+   lease that was reported as expired never returns.
 5. A watcher neither misses nor repeats a change.
 6. When the faults end and both nodes are up with their disks, the store opens within `OPEN_TIMEOUT_NS` (see `run`).
 7. The loss of the peer alone never causes a renewal to be refused.
@@ -20,7 +28,7 @@ reported as expired never returns.
 13. A generation has the same in-sync replica set on all disks.
 14. Values are discarded only on a disk whose loss an operator has accepted.
 15. A replica that has failed to apply an entry does not continue: nodes that have applied the same number of entries
-have the same values.
+    have the same values.
 16. The claims of a disabled store are granted elsewhere only after their jobs have stopped (see 3).
 """
 
@@ -33,7 +41,9 @@ from quorate.simulation.world import Violation
 
 from .interfaces import Node, Pair
 
-LEASE_NS = 12 * SECOND  # a restarted process counts the whole TTL again, and another one may have been paused
+# How long a lease that is not renewed may outlive its deadline. A restarted store process counts the whole TTL again,
+# and a process may also have been paused.
+LEASE_NS = 12 * SECOND
 
 
 class StoreChecker:
@@ -69,8 +79,9 @@ class StoreChecker:
         self.barred_disks.add(abandoned_disk)
 
     def on_values_discarded(self, node: Node) -> None:
-        """Check that a node discards its values, which it saves to a file for the operator, only if their loss was
-        accepted.
+        """Check that a node discards its values only if an operator has accepted their loss.
+
+        The node saves the discarded values to a file for the operator.
         """
         if node.store is not None and node.store.disk not in self._abandoned_disks:
             raise Violation("fork", f"{node.name} discards values although no operator has accepted their loss")
@@ -86,7 +97,7 @@ class StoreChecker:
                 "two-histories", f"{node.name} has {events} where there was {self.events_by_revision[revision]}"
             )
         restored_count = sum(event.row is not None and event.row.value.startswith(b"restored-") for event in events)
-        if restored_count not in (0, 3):
+        if restored_count not in (0, 3):  # A simulated backup has three values (see `Client.restore`).
             raise Violation(
                 "half-restored", f"{node.name} has {restored_count} of 3 values of a backup in revision {revision}"
             )
@@ -122,6 +133,7 @@ class StoreChecker:
         if store.is_replicating:
             self.barred_disks.discard(store.disk)
         peer_store = node.peer.store
+        # `is_released`: the node was notified that it has left the store.
         if store.is_released and peer_store is not None and store.disk in peer_store.log.replica_set.disks:
             raise Violation(
                 "released",

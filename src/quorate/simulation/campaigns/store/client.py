@@ -61,6 +61,7 @@ class Client:
         if draw < 0.45:
             key = b"k%d" % self._rng.randrange(3)
             self._send_request(
+                # `rq.Do` is the request to run a transaction.
                 rq.Do(Transaction((), (Put(key, b"%s-%d" % (self.node.boot.encode(), self._last_request_number)),)))
             )
         elif draw < 0.7:
@@ -97,6 +98,7 @@ class Client:
         """Renew the lease periodically. Sometimes the renewal comes too late, and the client then requests a new lease."""
         if self.node.process_generation != process_generation:
             return
+        # `rq.Grant` requests a new lease.
         self._send_request(rq.Renew(self._lease) if self._lease else rq.Grant(TTL_MS))
         pause = 9 * SECOND if self._rng.random() < 0.06 else SECOND
         self._world.after(pause + self._rng.randint(0, 900) * MILLISECOND, lambda: self._renew(process_generation))
@@ -157,7 +159,7 @@ class Client:
 
     def _on_granted(self, request: rq.Request, answer: rq.Granted, sent_at: int) -> None:
         checks = self._pair.checks
-        if answer.ttl_ms < 0:
+        if answer.ttl_ms < 0:  # The lease does not exist or has expired.
             if self._world.now < checks.lease_deadlines.get(answer.lease, 0):
                 raise Violation(
                     "lease-ended", f"{self.node.name} does not renew the lease {answer.lease} before its expiry"

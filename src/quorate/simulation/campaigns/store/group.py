@@ -1,9 +1,14 @@
 """A model of the group layer (membership and ordered messaging) for the two nodes of the store simulation, with the
 guarantees of `quorate.group`.
 
-Within a view (an agreed membership), both members receive the same messages in one order. When the cable is cut, the
-node that orders the messages may have received more than the other. Each notices the loss of the other after a while. A
-message that was not ordered yet is lost, or is delivered in the next view.
+A view is a membership that the nodes have agreed on. Within a view, both members receive the same messages in the same
+order. One node, the sequencer, decides that order.
+
+When the cable between the nodes is cut, the sequencer may have received more messages than the other node. Each node
+notices the loss of the other after a while. A message that was not ordered yet is lost, or is delivered in the next
+view.
+
+The attributes of `Node` that this module maintains are described in `interfaces.Node`.
 """
 
 from __future__ import annotations
@@ -18,7 +23,7 @@ from quorate.simulation.world import World
 
 from .interfaces import Node
 
-TOKEN_NS = SECOND
+TOKEN_NS = SECOND  # the token timeout, after which a lost node is noticed
 
 
 class Group:
@@ -27,7 +32,7 @@ class Group:
     def __init__(self, world: World, rng: random.Random) -> None:
         self._world, self._rng = world, rng
         self.nodes: tuple[Node, ...] = ()
-        self.is_linked = True
+        self.is_linked = True  # whether the cable between the nodes works
         self.sequencer_index = 0  # the index of the node that orders the messages
         self._view_counter = 0
         self._is_together = False  # both were in the last view
@@ -62,7 +67,7 @@ class Group:
         message = decode(data)
         if self._rng.random() < 0.5:
             self.send(sender, message)
-        elif isinstance(message, Proposed):
+        elif isinstance(message, Proposed):  # a proposed log entry, whose sender is notified of the loss
             self._deliver(sender, NotSent(message.number))
 
     def _deliver_message(self, receiver: Node, sender: Node, data: bytes) -> None:
@@ -117,6 +122,7 @@ class Group:
                     self._install_view(member, is_both=True)
             else:
                 for member in self.nodes:
+                    # `1 << 60` means that no events are held back.
                     member.first_held_arrival, held_events, member.held_events = 1 << 60, member.held_events, []
                     for event in held_events:
                         member.deliver(event)

@@ -1,8 +1,8 @@
 """A model of what the cluster managers of the two nodes do for the replicated store: the survivor has its peer fenced,
-and reports that to the store.
+and reports that to the store in a `ManagerReport`.
 
 After a cable cut, both nodes may request fencing, and the first one wins. With `waits_for_all`, a node that has booted
-does nothing until it has seen its peer.
+does nothing until it has seen its peer. A node's `boot` is its boot ID.
 """
 
 from __future__ import annotations

@@ -1,12 +1,18 @@
 """Mutants (deliberate bugs) of the two-node store. The store simulation must catch each of them.
 
-Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. The
-code and the descriptions use these terms:
-- crew: the in-sync replica set, whose generation grows with each change.
-- meeting: the synchronisation of the two nodes, from the "source" to the "joiner".
-- unbroken: the node knows that it has missed no acknowledged change. Its "mark" records that.
+Each function returns the patches of one mutant. Its decorator gives a description and the names of the scenarios that
+expose it (see `scenarios`). The code and the descriptions use these terms:
+- replica set: the disks that must have every acknowledged change. Its generation grows with each change of the set. The
+  joint replica set has both disks. `crew` is the module `core.store.replica_set`.
+- continue alone: to serve requests without the peer.
+- meeting: the synchronisation of the two nodes. They exchange hellos, which describe their disks. Then the joiner
+  copies the state of the source.
+- unbroken: the node knows that it has missed no acknowledged change. Its `UnbrokenMark` records that. Otherwise the
+  node is broken.
 - step aside: a node stops serving, so that its peer may continue alone.
 - claim: a named lock under which a job runs.
+- accept a loss, give up values: an operator declares one disk authoritative, and so abandons the values on the other.
+- disabled store: what runs in place of the store after the store has raised an exception.
 """
 
 from __future__ import annotations
@@ -308,8 +314,8 @@ def watch_before_commit() -> list[Any]:
             self._effects.append(UncommittedChange(tuple(events)))
 
     def handle_without_gaps(self: Store, event: Any, now: int) -> list[Any]:
-        """Handle an event without reporting gaps between changes, so that only a change that is never committed is
-        detected.
+        """Handle an event, and hide any skipped revisions from the checker. The checker then detects only a change that
+        is never committed.
         """
         effects = [effect for effect in original_handle(self, event, now) if type(effect) is not Changed]
         return [

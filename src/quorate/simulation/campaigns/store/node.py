@@ -3,6 +3,9 @@ its cluster manager reports.
 
 The node also holds the `UnbrokenMark`, which records that it has missed no acknowledged change. That marker is in the
 run directory, so it survives a restart of the process but not a reboot.
+
+If the store raises an exception, the process leaves a crash record. The next process finds that record, and runs a
+`DisabledStore` in place of the store.
 """
 
 from __future__ import annotations
@@ -41,6 +44,7 @@ class StoreFile(msgspec.Struct):
     records: list[Record] = msgspec.field(default_factory=list)
 
 
+# `Save` appends records to the file, and `Replace` rewrites it with a snapshot.
 Write = tuple[Save | Replace, StoreFile, WriteCallback]
 
 
@@ -105,7 +109,7 @@ class Disk:
         self._is_torn = False
 
 
-BOOT_NS = (3 * SECOND, 8 * SECOND)
+BOOT_NS = (3 * SECOND, 8 * SECOND)  # the shortest and the longest time until a node that is off boots again
 NOTHING_LOST = 1 << 60  # the value of `Node.first_held_arrival` while no events are held back
 RESTART_NS = 300 * MILLISECOND
 
@@ -139,7 +143,7 @@ class Node:
         self.manager_report = ev.ManagerReport()  # what the manager knows about the peer
         self.has_left = self._is_boot_scheduled = False
         self.last_fault_at = 0  # the time of its last fault other than the loss of its peer
-        self.has_fault = True  # that fault lasts until the store is open again
+        self.has_fault = True  # whether that fault still lasts; it ends when the node serves requests again
         self.arrival_count = self.last_arrival_at = 0
         self.first_held_arrival = NOTHING_LOST
         self.held_events: list[ev.Event] = []
@@ -294,6 +298,7 @@ class Node:
             return
         for effect in effects:
             self._execute(effect)
+        # The node has stopped serving, so that its peer may continue alone.
         if self.store is not None and self.store.has_stepped_aside:
             self.has_fault = True
         if self.store is not None and self.store.mode is not previous_mode:

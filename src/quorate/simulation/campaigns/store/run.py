@@ -32,8 +32,8 @@ class StoreOutcome(msgspec.Struct):
     virtual_s: float = 0.0
     digest: int = 0
     violation: str = ""
-    changes: int = 0
-    refusals: int = 0
+    changes: int = 0  # the number of acknowledged changes
+    refusals: int = 0  # the number of requests that the store refused
     acts: Counter[str] = msgspec.field(default_factory=Counter)
     trace: tuple[str, ...] = ()
 
@@ -131,6 +131,7 @@ class Pair:
                 node.store is not None and node.store.manager_report == node.manager_report for node in self.nodes
             )
             is_healed &= not any(node.manager_report.has_left for node in self.nodes)
+            # "both" is the value of `Mode.REPLICATING`.
             if states == ["both", "both"] and is_healed and is_informed:
                 return
             if not all(node.is_running and not node.is_paused for node in self.nodes):

@@ -1,8 +1,16 @@
-"""Fault scenarios of the simulation of the two-node replicated store. Each acts on `node` or its peer, and returns a
-summary for the trace. Its function name is its name on the command line.
+"""Fault scenarios of the simulation of the two-node replicated store.
 
-`crew` is the in-sync replica set: the disks that hold all values. In a "meeting" the two nodes synchronise their
-stores. A claim is a named lock under which a job runs.
+Each scenario acts on `node` or its peer. It returns a summary that the trace prints after the node's name. The name of
+its function is its name on the command line.
+
+Terms:
+- cable: the link between the two nodes.
+- replica set: the disks that hold all values.
+- continue alone: to serve requests without the peer. The replica set then has only that node's disk.
+- meeting: the two nodes synchronise their stores after they have reconnected.
+- accept a loss, give up values: an operator declares one node's disk authoritative, and so abandons the values on the
+  other disk (`quorate store accept-loss`).
+- claim: a named lock under which a job (a command) runs.
 """
 
 from __future__ import annotations
@@ -56,17 +64,20 @@ def flap(pair: Pair, node: Node) -> str:
 
 
 def process(pair: Pair, node: Node) -> str:
+    """Restart the store process of one node."""
     node.replace_process()
     return "the store's process is replaced"
 
 
 def processes(pair: Pair, node: Node) -> str:
+    """Restart the store processes of both nodes at almost the same time."""
     node.replace_process()
     pair.schedule_step(pair.rng.randint(0, 900) * MILLISECOND, node.peer.replace_process)
     return "the store's processes are replaced"
 
 
 def hang(pair: Pair, node: Node, seconds: int = 0) -> str:
+    """Hang the node's disk for `seconds`, or for a random time."""
     seconds = seconds or pair.rng.randint(1, 15)
     node.disk.hangs_until = pair.world.now + seconds * SECOND
     node.last_fault_at = pair.world.now + seconds * SECOND
@@ -95,8 +106,8 @@ def hang_killed(pair: Pair, node: Node) -> str:
 def leave(pair: Pair, node: Node) -> str:
     """Let a node leave the cluster. It stays up, and its services have stopped.
 
-    This is skipped if its process is paused, because it would not announce its departure in time, and the peer would
-    wait for it.
+    This is skipped if the node's store process is paused. That process would not announce the departure in time, and
+    the peer would wait for it.
     """
     if node.is_paused:
         return "cannot leave"
@@ -232,7 +243,7 @@ def hang_alone(pair: Pair, node: Node) -> str:
 
 
 def late_word(pair: Pair, node: Node) -> str:
-    """Accept the loss of the peer's values just as the peer comes back.
+    """Let an operator accept the loss of the peer's values too late, just as the peer comes back.
 
     The peer had continued alone. Both nodes have been off since, and the peer boots last.
     """
@@ -256,7 +267,10 @@ def late_word(pair: Pair, node: Node) -> str:
 
 
 def leave_meeting(pair: Pair, node: Node) -> str:
-    """Let a node leave while its peer, which had continued alone, hangs in writing the replica set of both disks."""
+    """Let a node leave the cluster during a meeting.
+
+    The peer had continued alone. The peer's disk hangs while it saves the new replica set, which has both disks.
+    """
     peer = _peer_of(pair, node)
     _power_off_peer(pair, peer)
     node.switch_on()
@@ -303,7 +317,7 @@ def found_disk(pair: Pair, node: Node) -> str:
 
 
 def boot_abandoned_node(pair: Pair, abandoned_node: Node) -> None:
-    """Boot the node that was given up while its peer runs, as `quorate store accept-loss` requires."""
+    """Boot the node whose values were given up. Its peer is running, as `quorate store accept-loss` requires."""
     abandoned_node.switch_on()
 
 
@@ -322,7 +336,7 @@ def _try_accept_loss(pair: Pair, node: Node) -> bool:
 
 
 def broken_meeting(pair: Pair, node: Node) -> str:
-    """Cut the power of a node just when a disk has got a new replica set.
+    """Interrupt a meeting: cut the power of a node just when a new replica set has been written to a disk.
 
     The peer continues if it may. Then the peer loses power, and this node comes back alone.
     """
@@ -330,7 +344,7 @@ def broken_meeting(pair: Pair, node: Node) -> str:
     if pair.rng.random() < 0.7:
         _power_off_peer(pair, node)
         peer.switch_on()
-        peer.stop_process()  # let the managers meet before the stores do
+        peer.stop_process()  # let the cluster managers see each other before the stores do
         _wait(pair, 3)
         peer.start_process()
     else:
@@ -387,8 +401,8 @@ def hang_leave(pair: Pair, node: Node) -> str:
 
 
 def exception(pair: Pair, node: Node) -> str:
-    """Make the store raise while it applies an entry, or at the end of an event. Its jobs then stop and release their
-    claims.
+    """Make the store raise an exception while it applies an entry, or at the end of an event. The node's jobs then stop
+    and release their claims.
     """
     failure_point = node.failure_point = pair.rng.choice(("entry", "entry", "event"))
     _wait(pair, pair.rng.choice((0, 5, 25)))

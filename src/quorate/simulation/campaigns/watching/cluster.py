@@ -1,7 +1,9 @@
-"""A simulated cluster in which the server resource has processes and the kernels report events.
+"""The simulated cluster of `quorate simulate --services`. Its server resource has processes, and its kernels report
+events about services (`ServiceStopHint`).
 
 The real code (`core/leftovers`) decides which processes a stop must kill. A "gap" is a period in which a service is
-down because of something outside the cluster, such as a manual restart.
+down because of something outside the cluster, such as a manual restart. A "helper" is a process that was started with
+the server, but serves other programs too.
 """
 
 from __future__ import annotations
@@ -29,7 +31,8 @@ from .processes import HELPER_PID, OWN_PROGRAMS, ServerProcesses
 ACTION_NS = {
     "monitor": 40 * MILLISECOND,
     "promote": 900 * MILLISECOND,
-}  # fixed, so that both runs of a seed stay in phase
+    # Action durations are fixed, so that the two runs of a seed (with events, and with polling only) stay in phase.
+}
 DEFAULT_ACTION_NS = 200 * MILLISECOND
 
 
@@ -50,7 +53,7 @@ class WatchedCluster(SimulatedCluster, Observer):
             for name in plan.names
         ]
         super().__init__(world, settings, plan.build_cib())
-        self.agents = _Agents(self.between, self)
+        self.agents = _Agents(self.between, self)  # `between(low, high)` draws a random number.
         self.observers.append(self)
 
     def runner_for(self, node: AgentNode) -> SimulatedRunner:

@@ -1,7 +1,13 @@
 """Mutants (deliberate bugs) of the rules for service events and for processes that survive a stop.
 
-`quorate simulate --services` must catch each of them. A "gap" is a period in which a service is down on purpose, for
-example during a manual restart. Each decorator gives a description and the disturbances that expose the bug.
+`quorate simulate --services` must catch each of them. Each decorator gives a description and the disturbances that
+expose the bug.
+
+Terms:
+- event: a report from the kernel that a service, an address or a mount may have stopped (`ServiceStopHint`).
+- gap: a period in which a service is down on purpose, for example during a manual restart. `Gaps` has the rules for it.
+- hold: during a gap, the node waits before it reports a failed monitor as a failure.
+- supervisor: a service's own parent process that restarts its child, such as mysqld_safe.
 """
 
 from __future__ import annotations

@@ -41,20 +41,21 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """The random choices of one seed."""
 
     act: str  # the name of the disturbance
-    size: int
+    size: int  # the number of nodes
     shape: str  # the layout of the server's processes (see `processes.py`)
-    has_helper: bool
+    has_helper: bool  # the server starts a helper process that other programs use too
     interval_s: int  # the monitor interval
     threshold: int  # migration-threshold; 0: none
     on_fail: str
-    is_sticky: bool
+    is_sticky: bool  # the resources have a resource-stickiness of 100, instead of 0
     has_failed_before: bool  # the server has already crashed once
     knows_exits: bool  # the kernel reveals how a process has exited
     event_delays: tuple[int, ...]  # one delay for each copy of an event; empty if events are lost
     phase_ns: int  # the time from the idle cluster to the disturbance
     gap_ns: int  # the duration of the disturbance
     full_ns: int  # how long the directories of the serving node are full
-    has_reserve: bool  # the disk space that the node has reserved for its state lasts that long
+    # the disk space that the node has reserved for its state is enough for all of `full_ns`
+    has_reserve: bool
 
     @property
     def names(self) -> list[str]:
@@ -116,6 +117,7 @@ def draw_plan(seed: int, scenarios: Sequence[str] = ()) -> Plan:
         full_ns=rng.randint(2, 70) * SECOND if writes_fail else 0,
         has_reserve=not writes_fail or scenario == "failing-writes" or rng.random() < 0.6,
     )
-    # A gap can outlast the node's waiting time only between two monitors that are far apart.
+    # After an event, a node waits a limited time for the service to return. A gap can outlast that wait only between
+    # two monitors that are far apart.
     is_slow = rng.random() < 0.1
     return msgspec.structs.replace(plan, interval_s=120, gap_ns=2 * plan.gap_ns) if is_slow else plan

@@ -74,7 +74,7 @@ def interruptions(facts: Iterable[Fact]) -> list[Interruption]:
 
 
 def stays(facts: Iterable[Fact]) -> list[RunPeriod]:
-    """Return the periods in which each instance ran on each node."""
+    """Return the periods in which each instance ran on each node (its stays there)."""
     tracker = AvailabilityTracker()
     for fact in facts:
         tracker.apply_fact(fact)

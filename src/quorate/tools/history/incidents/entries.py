@@ -1,7 +1,8 @@
 """Converts entries of the cluster's replicated log to facts: the single events, such as a failed action or a lost node,
 from which `grouping` builds incidents.
 
-A fact is the same whether its entry was recorded or was rebuilt from the cluster's status (see `from_status`).
+A fact is the same whether its entry was recorded or was rebuilt from the cluster's status (see `from_status`). The
+manager is a node's main cluster process, and `ws` is the scheduler's working set (the unpacked CIB).
 """
 
 from __future__ import annotations
@@ -132,7 +133,7 @@ class FactKind(enum.Enum):
     FAILOVER_DECISION = "word"  # an operator's decision about the failover from a lost node
     WAIT_EXPIRED = "lapsed"  # the wait for a lost node, or for its manager, expired
     SHUTDOWN_REQUESTED = "leaves"  # a node was asked to shut down
-    COMMAND = "command"
+    COMMAND = "command"  # a user changed the configuration
     ATTRIBUTE = "attribute"  # an agent or a user changed a node attribute
     CONFIGURED = "configured"  # what should run from now on, and what runs
     UNRECORDED = "unrecorded"  # the reporting node recorded nothing for a while
@@ -156,6 +157,7 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     rc: int = 0
     is_timed_out: bool = msgspec.field(default=False, name="is_cut_off")  # The action timed out.
     delay: int = 0  # The fencing delay, in ns.
+    # The log entry behind a COMMAND or ATTRIBUTE fact.
     change: entries.Change | entries.AttributeUpdate | None = None
     interval: int = 0  # The interval of a recurring monitor, in ns.
     last_healthy_at: int = msgspec.field(
@@ -167,7 +169,7 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     )
     is_booted: bool = False  # The returning node has rebooted, so nothing runs on it.
     nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
-    configured: ConfigurationSummary | None = None
+    configured: ConfigurationSummary | None = None  # Set in a CONFIGURED fact.
     onset: Fact | None = None  # The event with which the failure of a monitor began.
     event: entries.ServiceEvent | None = None  # Set in a REPORTED fact.
     signal: entries.StopSignal | None = None  # The signal that made a node leave.
@@ -184,8 +186,8 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_promise_expired(self) -> bool:
-        """Return whether a lost node counts as stopped because its promise (its guarantee to self-fence in time) has
-        expired.
+        """Return whether a lost node counts as stopped because the time within which it had promised to self-fence has
+        passed.
 
         This applies with or without fencing enabled.
         """
@@ -228,7 +230,7 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
                 why_message=message.why,
                 key=message.id,
             )
-        case entries.ManagerLapsed():
+        case entries.ManagerLapsed():  # The grace period for a node's absent manager has expired.
             yield Fact(
                 at=at,
                 kind=FactKind.WAIT_EXPIRED,
@@ -236,9 +238,9 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
                 why="its manager did not come back in time",
                 is_alive=True,
             )
-        case entries.PeerLapsed():
+        case entries.PeerLapsed():  # An absent node's permission to run resources has expired.
             yield Fact(at=at, kind=FactKind.WAIT_EXPIRED, node=message.node, why=message.cause)
-        case entries.TakeoverWord():
+        case entries.TakeoverWord():  # An operator has allowed or forbidden the failover from a lost node.
             yield Fact(at=at, kind=FactKind.FAILOVER_DECISION, node=message.node, by=message.user, why=message.word)
         case entries.ShutdownAsked():
             yield Fact(

@@ -74,8 +74,8 @@ def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
 def _sort_key(fact: Fact, loss_seconds: set[int]) -> tuple[int, bool, int, int]:
     """Return the sort key of a fact. Times are accurate only to the second.
 
-    `loss_seconds` are the seconds in which a node was lost and no failover could begin yet. Actions in such a second
-    came before the loss.
+    `loss_seconds` are the seconds in which a node was lost and its loss was not yet resolved, for example by fencing.
+    No failover can begin in such a second, so its actions are sorted before the loss.
     """
     second = fact.at // SECOND
     is_later = not (second in loss_seconds and fact.resource)
@@ -234,13 +234,15 @@ def _lost_fact(node: str, boot_id: str, at: int) -> Fact:
 def _loss_facts(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
     yield _lost_fact(loss.node, loss.boot_id, loss.lost_at)
     if loss.decision:
-        decision = entries.TakeoverWord(
+        decision = entries.TakeoverWord(  # an operator's decision to allow or forbid the failover
             request="", node=loss.node, boot_id=loss.boot_id, word=loss.decision, user=loss.decided_by
         )
         yield from facts_of(loss.decided_at * SECOND, decision)
     if loss.presumed_off_at:
         yield from facts_of(
-            loss.presumed_off_at * SECOND, entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause="")
+            # the node is presumed to be off
+            loss.presumed_off_at * SECOND,
+            entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause=""),
         )
     if loss.back_at:
         yield Fact(

@@ -1,12 +1,19 @@
 """Groups facts into incidents, and finds the first cause of each, its service interruptions, and whether it is over.
 
-A fact is a single cluster event (see `entries`). `quorate explain --incident`, the console and `quorate what-if` all
-show this result, which does not depend on the source of the facts.
+Terms:
+- fact: a single cluster event (see `entries`).
+- incident: something that went wrong or that moved a resource.
+- trigger: a fact that makes a healthy cluster act, such as a command or a node that rejoins.
+- gap: an interruption of a service, which later facts may still update (see `availability`).
+- draft: an incident that is still collecting facts.
+- reporting node: the node whose record the facts come from.
 
-An incident is something that went wrong or that moved a resource. It begins with a first cause. It is over when
-everything that should run does run, no lost node still needs fencing, and no action is in flight. Until then, every
-fact about the same service or node belongs to it, however long that takes. Anything else that happens after a quiet
-period has its own cause.
+`quorate explain --incident`, the console and `quorate what-if` all show this result, which does not depend on the
+source of the facts.
+
+An incident begins with a first cause. It is over when everything that should run does run, no lost node still needs
+fencing, and no action is in flight. Until then, every fact about the same service or node belongs to it, however long
+that takes. Anything else that happens after a quiet period has its own cause.
 """
 
 from __future__ import annotations
@@ -60,7 +67,7 @@ class IncidentCause(enum.Enum):
     ATTRIBUTE = "attribute"  # a node attribute changed, regardless of who set it
     FENCING = "fenced"  # the reason is in the fencing request
     ACTION = "action-failed"
-    UNRECORDED = "unrecorded"  # the reporting node has a gap in its record
+    UNRECORDED = "unrecorded"  # the reporting node recorded nothing for a while
     UNKNOWN = "unknown"  # the cause left no trace, as with a date-based rule
 
 
@@ -123,6 +130,7 @@ _TRIGGERS = (  # (predicate, cause) for each kind of trigger, in order of preced
 
 def is_problem(fact: Fact) -> bool:
     """Return whether a fact is a problem. A node whose daemons restart at once, as with `quorate reload`, is not one."""
+    # `is_alive`: only the node's cluster daemons have exited.
     return fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.LOST and fact.is_alive)
 
 

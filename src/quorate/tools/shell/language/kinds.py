@@ -169,8 +169,8 @@ class UsedIds:
     __slots__ = ("_given", "_known")
 
     def __init__(self, document_ids: Container[str], *assigned_ids: str) -> None:
-        self._known = document_ids
-        self._given = set(assigned_ids)
+        self._known = document_ids  # the ids in the document
+        self._given = set(assigned_ids)  # the ids assigned since
 
     def __contains__(self, id: object) -> bool:
         return id in self._given or id in self._known

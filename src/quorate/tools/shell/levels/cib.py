@@ -45,6 +45,7 @@ def _new(session: Session, args: list[str]) -> int:
     flags = {word.lstrip("-") for word in options}
     force_option = ["--force"] if "force" in flags or session.options.force else []
     kind = "--create-empty" if "empty" in flags else "--create"
+    # `on_base_cib` runs the command on the cluster's CIB, not on the shadow configuration in use
     code, _, errors = session.run_captured("crm_shadow", kind, args[0], "--batch", *force_option, on_base_cib=True)
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
@@ -110,7 +111,7 @@ def _commit(session: Session, args: list[str]) -> int:
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
     session.info(f"committed {name} to the cluster")
-    session.has_pending_change = True
+    session.has_pending_change = True  # so that --wait waits for the cluster to apply it
     return 0
 
 

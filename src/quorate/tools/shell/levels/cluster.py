@@ -2,6 +2,13 @@
 
 Commands reach other nodes over the cluster's own channel, never over ssh. A stopped node cannot be reached that way, so
 the user is told to start it locally.
+
+Terms:
+- manager: the cluster daemon on a node. In a status, `node.in_view` means that the node is up, and `node.manager` that
+  its manager is a cluster member.
+- settings: the contents of quorate.toml.
+- banner: a warning from the manager, as shown at the top of the status.
+- arbiter: a third party that helps to decide quorum, like Corosync's qdevice.
 """
 
 from __future__ import annotations
@@ -79,8 +86,9 @@ def _health(session: Session, args: list[str]) -> int:
 
 
 def _check_safety(session: Session) -> list[tuple[str, bool, str]]:
-    """Return a failed check for each finding that `quorate doctor` rates as unsafe. If there are none, return its
-    summary.
+    """Return a failed check for each finding that `quorate doctor` rates as unsafe.
+
+    If there are none, return one passed check with the doctor's summary. A check is (name, passed, text).
     """
     try:
         node_data = gather(_config_path(session), None, session.call.environ)
@@ -183,8 +191,10 @@ def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[st
 
 
 def _member_names(session: Session, local_node: str) -> set[str]:
-    """Return the members as this node sees them. Once its manager stops answering, return only this node until it has
-    exited.
+    """Return the cluster members as this node sees them.
+
+    Once the local manager has stopped answering, return only this node. Once the local stack has exited, return no
+    nodes.
     """
     try:
         settings = read_settings(_config_path(session))
@@ -210,6 +220,8 @@ def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes:
         settings = None
     cib, now = session.cib(), int(session.call.wall_clock())
     cost = impact_of_leaving(cib, status, settings, leaving_nodes, now)
+    # Quorum is kept only with the votes of these arbiters. Test them, and compute the cost again without those that do
+    # not work.
     if cost.arbiters and settings is not None:
         cost = impact_of_leaving(cib, status, settings, leaving_nodes, now, silent_arbiters=faulty_arbiters(settings))
     if cost.is_harmless:
@@ -276,7 +288,8 @@ def _remove(session: Session, args: list[str]) -> int:
 def _confirm_removal(session: Session, name: str, is_up: bool) -> bool:
     """Return whether a node may be removed.
 
-    An interactive user is asked. A script may remove a node that is down without confirmation, as it always could.
+    An interactive user is asked. A script needs no confirmation to remove a node that is down, and is refused for a
+    node that is up.
     """
     if session.ask is None:
         if is_up:

@@ -282,6 +282,7 @@ def _remove_objects_except(configuration: Element, kept_keys: set[tuple[str, str
 
 def load(session: Session, method: str, text: str, *, xml: bool) -> None:
     """Load `text` into the staged configuration, completely or not at all."""
+    # a new cluster has `failover-time=auto` although no one set it, so a file may omit that option
     was_auto = failover_time.is_auto(session.staged.cib)
     with session.staged.transaction():
         named_options = stage_xml(session, text, method) if xml else _stage_text(session, text, method)

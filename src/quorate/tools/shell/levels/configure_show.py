@@ -41,7 +41,7 @@ def _select(
 ) -> Selection:
     """Return the objects that `args` select.
 
-    An `obscure:PATTERN` argument adds to `hidden_patterns`. If the first of the other arguments is `is_xml`, the output is
+    An `obscure:PATTERN` argument adds to `hidden_patterns`. If the first of the other arguments is `xml`, the output is
     XML.
     """
     is_xml = False
@@ -82,6 +82,7 @@ def _select(
 
 
 def _may_be_empty(term: str) -> bool:
+    """Return whether a selector may match nothing without that being an error."""
     return term == "changed" or term.partition(":")[0] in ("type", "tag", "related")
 
 

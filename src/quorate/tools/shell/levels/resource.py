@@ -51,6 +51,7 @@ def set_meta(session: Session, names: list[str], attribute: str, value: str) -> 
     session.note_change()
     working_set = resources.load_working_set(session.backend, session.call.now())
     for name in names:
+        # fail if the value that was just set does not take effect
         parameters.require_effective(working_set, name, attribute, value)
         if attribute == "target-role" and (warning := parameters.format_no_effect_reason(working_set, name, value)):
             session.warn_stderr(warning)

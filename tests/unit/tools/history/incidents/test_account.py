@@ -120,7 +120,9 @@ def _attempts(*seconds: int) -> list[Fact]:
 
 def test_an_outage_is_not_over_and_further_attempts_belong_to_it() -> None:
     known = runs(("goods", "n2"))
-    (one,) = incidents([known, fact(0, FactKind.LOST, node="n2", last_healthy_at=-SECOND), *_attempts(1, 31, 61, 91, 121)])
+    (one,) = incidents(
+        [known, fact(0, FactKind.LOST, node="n2", last_healthy_at=-SECOND), *_attempts(1, 31, 61, 91, 121)]
+    )
     assert one.ended_at is None and away(one) == [("goods", -1, None)]
     said = told(one)
     assert "NOT OVER: goods is down since" in said and "n2 is lost and not fenced" in said and "over after" not in said

@@ -24,7 +24,15 @@ def done(at_s: float, operation: str, node: str, resource: str = "web", took_s: 
     took = int(took_s * SECOND)
     return [
         first,
-        fact(at_s + took_s, FactKind.DONE, operation=operation, node=node, resource=resource, key=first.key, duration_ns=took),
+        fact(
+            at_s + took_s,
+            FactKind.DONE,
+            operation=operation,
+            node=node,
+            resource=resource,
+            key=first.key,
+            duration_ns=took,
+        ),
     ]
 
 
