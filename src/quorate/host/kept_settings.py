@@ -122,7 +122,8 @@ def with_agreed(file_settings: Settings) -> Settings:
         return file_settings
     if agreed.cluster != file_settings.cluster:
         raise PlaceError(
-            f'{state_dir}: belongs to the cluster "{agreed.cluster}", and {file_settings.source} names "{file_settings.cluster}"; to join that one without what '
+            f'{state_dir}: belongs to the cluster "{agreed.cluster}", and {file_settings.source} names "{file_settings.cluster}"; '
+            "to join that one without what "
             f'this node knows: mv {state_dir} {state_dir}.old; to stay, write cluster = "{agreed.cluster}"'
         )
     # the node may have been renamed

@@ -1,7 +1,10 @@
 """Formats the output of `quorate drill`: the result of a readiness check, and the report of a drill (a test failover).
 
-A readiness check compares the nodes without starting anything. Each `Lack` in its result is a problem that could keep a
-node from starting a service.
+A readiness check compares the nodes without starting anything. Each `ReadinessProblem` in its result could keep a node
+from starting a service. The code and the JSON output call such a problem a `lack`, and its field `said` is its
+localized description.
+
+A drill has two steps: the failover to another node ("take-over"), and the return to the original node.
 """
 
 from __future__ import annotations
@@ -109,6 +112,7 @@ def format_seconds(ms: int) -> str:
 
 
 def format_row(step: DrillStep) -> tuple[str, ...]:
+    """Return the cells of one step's table row, in the order of `_COLUMN_TITLES`."""
     label = "takeover" if step.kind == "take-over" else "return"
     return (
         label,
@@ -167,8 +171,10 @@ def format_html_report(drill: Drill, cluster: str, result: CheckResult) -> str:
     deviation_items = "".join(f"<li>{html.escape(difference)}</li>" for difference in format_deviations(drill, result))
     return (
         f'<!DOCTYPE html><html lang="en"><meta charset="utf-8"><title>Drill of {html.escape(drill.service)}</title><style>{_STYLE}</style>'
-        f"<h1>Drill of a takeover</h1><table>{''.join(format_cells('td', field) for field in report_fields(drill, cluster, result))}</table>"
-        f"<h2>Steps</h2><table>{format_cells('th', _COLUMN_TITLES)}{''.join(format_cells('td', format_row(step)) for step in drill.steps)}</table>"
+        f"<h1>Drill of a takeover</h1>"
+        f"<table>{''.join(format_cells('td', field) for field in report_fields(drill, cluster, result))}</table>"
+        f"<h2>Steps</h2><table>{format_cells('th', _COLUMN_TITLES)}"
+        f"{''.join(format_cells('td', format_row(step)) for step in drill.steps)}</table>"
         + (f"<h2>Not as expected</h2><ul>{deviation_items}</ul>" if deviation_items else "")
         + "</html>\n"
     )

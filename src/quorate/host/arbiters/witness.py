@@ -7,6 +7,10 @@ manager hangs reports nothing. For the options, see `model/arbiters.KIND_OPTIONS
 
 A response is trusted only if it is complete and matches the request (`Question`). Anything else gives the verdict
 `SILENT` (no answer) with the cause.
+
+Two things are called a token here. The one from `token_file` authenticates this node. The one in questions and answers
+is the number of a grant (a fencing token). `epoch` and `lineage` together identify the version of the configuration, so
+that the witness can refuse a node whose configuration is outdated.
 """
 
 from __future__ import annotations
@@ -24,7 +28,6 @@ from quorate.host.engine.carrier import fault_of
 from quorate.host.manager_client import ask_async
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.messages import protocol
-from quorate.model.values import parse_digits
 
 REPORT_MS_DEFAULT = 1_000
 _OPTIONS = ("url", "server_ca", "token_file", "insecure", "report_ms")
@@ -215,7 +218,7 @@ def count_active_resources(node_state: bytes) -> int:
 
 def _call_id(record: etree._Element) -> int:
     text = record.get("call-id", "-1")
-    return parse_digits(text) if text.isdecimal() else -1
+    return int(text) if text.isdecimal() and len(text) < 20 else -1
 
 
 def _request_body(question: Question) -> bytes:

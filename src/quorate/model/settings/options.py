@@ -54,7 +54,7 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     shared: bool = False  # a top-level key that is the same on all nodes
     minimum: int | None = None
     maximum: int | None = None
-    values: tuple[Any, ...] = ()
+    values: tuple[Any, ...] = ()  # if not empty, only these values are allowed
     default_text: str = ""  # describes a default that depends on other values
 
 
@@ -381,8 +381,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT_LIST,
         default=None,
         default_text="only those that the node knows itself",
-        description='More names and addresses under which people reach this node\'s console, such as `["db1.example.org"]`. Links begin with the '
-        "first one. Requests for other names are refused.",
+        description='More names and addresses under which people reach this node\'s console, such as `["db1.example.org"]`. '
+        "Links begin with the first one. Requests for other names are refused.",
     ),
     SettingsKey(
         table="console",

@@ -96,7 +96,8 @@ class AgentRegistry:
         if standard == "stonith":
             if suggestion := suggest_agent(agent_type, installed_agents):
                 return f"there is no such agent; did you mean {suggestion}?"
-            return f"there is no such agent{f' here; install the package with {agent_type} on all nodes' if agent_type in FENCE_AGENTS else ''}"
+            remedy = f" here; install the package with {agent_type} on all nodes" if agent_type in FENCE_AGENTS else ""
+            return f"there is no such agent{remedy}"
         other_providers = agents.providers(self._environ, agent_type) if provider else []
         hint = did_you_mean(
             spec, [f"{standard}:{other_provider}:{agent_type}" for other_provider in other_providers]

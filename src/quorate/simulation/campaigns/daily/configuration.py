@@ -84,7 +84,8 @@ def layers(names: Sequence[str], rng: random.Random) -> Piece:
     members = format_primitive("volumes", "Service") + format_primitive(
         "files", rng.choice(("Service", "Heavy")), {"setting": "a"}
     )
-    xml = f'<clone id="storage">{format_nvset("storage", "meta_attributes", {"interleave": "true"})}<group id="layers">{members}</group></clone>'
+    meta = format_nvset("storage", "meta_attributes", {"interleave": "true"})
+    xml = f'<clone id="storage">{meta}<group id="layers">{members}</group></clone>'
     if rng.random() < 0.5:
         return Piece(id="storage", xml=xml)
     order = '<rsc_order id="storage-first" first="storage" then="mount"/>'
@@ -211,7 +212,8 @@ def format_cib(
     defaults = format_nvset("rsc", "meta_attributes", {"resource-stickiness": str(stickiness)})
     return (
         '<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">'
-        f"<configuration><crm_config>{format_nvset('cib-bootstrap-options', 'cluster_property_set', INITIAL_OPTIONS | options)}</crm_config>"
+        "<configuration>"
+        f"<crm_config>{format_nvset('cib-bootstrap-options', 'cluster_property_set', INITIAL_OPTIONS | options)}</crm_config>"
         f"<nodes>{nodes}</nodes><resources>{format_fence_device([*names, *remotes])}{''.join(piece.xml for piece in pieces)}</resources>"
         f"<constraints>{''.join(piece.constraints for piece in pieces)}</constraints><rsc_defaults>{defaults}</rsc_defaults>"
         "</configuration><status/></cib>"

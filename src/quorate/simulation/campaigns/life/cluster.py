@@ -36,11 +36,12 @@ FILE_POLL_NS = 5 * SECOND  # the interval at which a manager polls its quorate.t
 def initial_cib(site: Piece | None = None) -> bytes:
     """Build the initial CIB. `site` is the configuration of a remote node and its service."""
     extra_resources, rules, hosts = ("", "", []) if site is None else (site.xml, site.constraints, [REMOTE_NODE_NAME])
+    defaults = format_nvset("stay", "meta_attributes", {"resource-stickiness": "100"})
     return f"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="cib-bootstrap-options"/></crm_config><nodes/><resources>
 {format_fence_device([*(f"{letter}{i}" for letter in "nm" for i in range(1, 40)), *hosts])}
 {format_primitive("vip", "Service")}{format_primitive("db", "Service")}{extra_resources}</resources><constraints>{rules}</constraints>
-<rsc_defaults>{format_nvset("stay", "meta_attributes", {"resource-stickiness": "100"})}</rsc_defaults></configuration><status/></cib>""".encode()
+<rsc_defaults>{defaults}</rsc_defaults></configuration><status/></cib>""".encode()
 
 
 def id_of(name: str) -> int:
