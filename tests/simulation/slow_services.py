@@ -57,7 +57,7 @@ class Truth(msgspec.Struct, frozen=True):
         return self.kind in ("processor", "disk") and self.answers and not self.is_stopped
 
     def look(self) -> WaitSample:
-        disk = {"file": "/srv/x", "place": _DISK}
+        disk = {"file": "/srv/x", "file_system": _DISK}
         match self.kind:
             case "processor":
                 monitor = ProcessSample(pid=9, parent=1, name="sh", states="RRRR", ran_ms=20, waited_ms=900)

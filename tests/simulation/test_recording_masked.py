@@ -209,7 +209,7 @@ def test_the_program_of_an_arbiter_may_get_a_password(password: str, tmp_path: P
 def test_there_is_a_bound_for_what_takes_long(nodes: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("quorate.tools.report.recordings.EVENTS_MAX", 200)
     *taken, (last, why) = masked_recordings(nodes / "n2", 0, FOR_EVER, PlaceholderMasker())
-    assert last == "recording/LEFT_OUT" and b"shorter time" in why
+    assert last == "recording/LEFT_OUT" and b"shorter period" in why
     assert 0 < len(taken) < len(list((nodes / "n2" / "recording").iterdir()))
 
 

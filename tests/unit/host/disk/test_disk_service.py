@@ -582,7 +582,7 @@ def test_init_refuses_what_is_not_its_own(house: House) -> None:
         disk_setup.create_disk(path, "c", (1,), house.keys)
     with open(path, "r+b") as file:
         file.truncate(4096)
-    with pytest.raises(DiskError, match="wrong size: 4096 bytes"):
+    with pytest.raises(DiskError, match="is too small: 4096 bytes"):
         disk_setup.create_disk(path, "c", (1,), house.keys, force=True, sleep=lambda _: None)
     with pytest.raises(DiskError, match="there is no such device"):
         disk_setup.create_disk(house.place / "none", "c", (1,), house.keys)
