@@ -219,9 +219,17 @@ def test_names_that_no_variable_can_have_are_left_out(rig: AlertRunnerRig):
     assert seen["good"] == "y" and "a" not in seen
 
 
-def test_whatever_is_wrong_with_one_alert_is_told_as_its_end(rig: AlertRunnerRig):
-    ended = rig.call(rig.agent("exit 0"), event("resource", RESOURCE), timestamp_format="%²N")
-    assert (ended.rc, "cannot be run" in ended.reason) == (69, True)
+def test_whatever_is_wrong_with_one_alert_is_told_as_its_end(rig: AlertRunnerRig, monkeypatch: pytest.MonkeyPatch):
+    def fail(pattern, wall_us):
+        raise ValueError("an unforeseen error")
+
+    monkeypatch.setattr("quorate.host.alerts.runner.format_timestamp", fail)
+    ended = rig.call(rig.agent("exit 0"), event("resource", RESOURCE))
+    assert (ended.rc, "cannot be run: an unforeseen error" in ended.reason) == (69, True)
+
+
+def test_a_superscript_digit_in_the_timestamp_format_does_not_lose_the_alert(rig: AlertRunnerRig):
+    assert rig.call(rig.agent("exit 0"), event("resource", RESOURCE), timestamp_format="%²N").rc == 0
 
 
 def test_a_name_without_a_slash_is_one_of_the_shipped_agents(rig: AlertRunnerRig):
