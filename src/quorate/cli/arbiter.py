@@ -2,7 +2,7 @@
 
 An arbiter is a third party (quorum disk, lock service, witness, ...) that helps to decide whether a partition may run
 resources. Each command builds a changed copy of `cluster.agreed`, the settings that all nodes share, and `propose` asks
-the cluster to commit it. `wishes` holds the common options, such as --dry-run and --force.
+the cluster to commit it. `options` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ def arbiter() -> None:
 @click.argument("kind", type=click.Choice(list(NATURES)))
 @click.argument("values", metavar="[KEY=VALUE...]", nargs=-1)
 @change_command
-def add_arbiter(cluster: SettingsClient, wishes: ChangeOptions, name: str, kind: str, values: Sequence[str]) -> int:
+def add_arbiter(cluster: SettingsClient, options: ChangeOptions, name: str, kind: str, values: Sequence[str]) -> int:
     """Add the arbiter NAME. If it votes, the same change removes two_node."""
-    propose(cluster, wishes, change.add_arbiter(cluster.agreed, name, kind, parse_pairs(values)))
+    propose(cluster, options, change.add_arbiter(cluster.agreed, name, kind, parse_pairs(values)))
     return Exit.OK
 
 
@@ -40,18 +40,18 @@ def add_arbiter(cluster: SettingsClient, wishes: ChangeOptions, name: str, kind:
 @click.argument("name")
 @click.argument("values", metavar="KEY=VALUE...", nargs=-1, required=True)
 @change_command
-def change_arbiter(cluster: SettingsClient, wishes: ChangeOptions, name: str, values: Sequence[str]) -> int:
+def change_arbiter(cluster: SettingsClient, options: ChangeOptions, name: str, values: Sequence[str]) -> int:
     """Change options of the arbiter NAME.
 
     An example is the new address of a lock service. KEY= without a value removes an option."""
-    propose(cluster, wishes, change.change_arbiter(cluster.agreed, name, parse_pairs(values)))
+    propose(cluster, options, change.change_arbiter(cluster.agreed, name, parse_pairs(values)))
     return Exit.OK
 
 
 @arbiter.command("remove")
 @click.argument("name")
 @change_command
-def remove_arbiter(cluster: SettingsClient, wishes: ChangeOptions, name: str) -> int:
+def remove_arbiter(cluster: SettingsClient, options: ChangeOptions, name: str) -> int:
     """Remove the arbiter NAME. If two nodes then have no arbiter that votes, the same change sets two_node."""
-    propose(cluster, wishes, change.remove_arbiter(cluster.agreed, name))
+    propose(cluster, options, change.remove_arbiter(cluster.agreed, name))
     return Exit.OK

@@ -17,14 +17,14 @@ from quorate.tools.setup import corosync
     "--files", is_flag=True, help="Only write corosync.conf and a key on this node. You copy them to the other nodes."
 )
 @change_command
-# `wishes` holds the common options, such as --dry-run and --force
-def engine(cluster: SettingsClient, wishes: ChangeOptions, name: str, files: bool) -> int:
+# `options` holds the common options, such as --dry-run and --force
+def engine(cluster: SettingsClient, options: ChangeOptions, name: str, files: bool) -> int:
     """Change between quorate's own heartbeats and Corosync on all nodes, while services run."""
     # `cluster.agreed` is the part of quorate.toml that all nodes share
     new_settings = change.change_engine(cluster.agreed, name)
     if files:
         if name != "corosync":
             raise CommandFailed(Exit.USAGE, "--files goes with corosync: the embedded engine needs only the key file")
-        return corosync.write_corosync_files(new_settings.apply_to(cluster.settings), None, wishes.force)
-    propose(cluster, wishes, new_settings)  # asks the cluster to commit the new settings
+        return corosync.write_corosync_files(new_settings.apply_to(cluster.settings), None, options.force)
+    propose(cluster, options, new_settings)  # asks the cluster to commit the new settings
     return Exit.OK

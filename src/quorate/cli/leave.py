@@ -5,7 +5,7 @@ other node moves this node's resources away, stops this node, and then deletes i
 reach a stopped node, so this command only knows that the local node has stopped.
 
 `cluster.agreed` is the part of quorate.toml that all nodes share, and `propose` asks the cluster to commit a changed
-copy of it. `wishes` holds the common options, such as --dry-run and --force.
+copy of it. `options` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _LEFT_SUFFIX = ".left"  # appended to the names of quorate.toml and the key file
 @click.command()
 @click.option("--forget", is_flag=True, help="Required: it confirms that the node leaves for good.")
 @change_command
-def leave(cluster: SettingsClient, wishes: ChangeOptions, forget: bool) -> int:
+def leave(cluster: SettingsClient, options: ChangeOptions, forget: bool) -> int:
     """Remove this node from the cluster for good.
 
     Its services move to other nodes, quorate stops here, and the other nodes delete this node from their list."""
@@ -53,12 +53,12 @@ def leave(cluster: SettingsClient, wishes: ChangeOptions, forget: bool) -> int:
         raise CommandFailed(
             Exit.TEMPFAIL, f"no other node is up that could take {local_node} out of the list; start one first"
         )
-    propose(cluster, msgspec.structs.replace(wishes, dry_run=True), new_settings)
-    _check_impact(cluster, local_node, wishes.force)
-    if wishes.dry_run or not ask_confirmation(wishes, f"Does {local_node} leave the cluster for good?"):
+    propose(cluster, msgspec.structs.replace(options, dry_run=True), new_settings)
+    _check_impact(cluster, local_node, options.force)
+    if options.dry_run or not ask_confirmation(options, f"Does {local_node} leave the cluster for good?"):
         return Exit.OK
     click.echo(f"{other_nodes[0]} empties and stops {local_node}, and takes it out of the list ...")
-    _request_removal(cluster, SeeOut(node=local_node, force=wishes.force), other_nodes[0])
+    _request_removal(cluster, SeeOut(node=local_node, force=options.force), other_nodes[0])
     for path in (cluster.path, Path(cluster.settings.key_file)):
         if path.exists():
             os.replace(path, path.with_name(path.name + _LEFT_SUFFIX))

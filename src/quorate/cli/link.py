@@ -1,7 +1,7 @@
 """`quorate link`: list, add, change or remove heartbeat links while the cluster runs.
 
 Each change builds a modified copy of `cluster.agreed`, the part of quorate.toml that all nodes share, and `propose`
-asks the cluster to commit it. `wishes` holds the common options, such as --dry-run and --force.
+asks the cluster to commit it. `options` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations
@@ -52,11 +52,11 @@ def _rows(config: str | None) -> list[dict[str, object]]:
 @click.argument("name")
 @click.argument("ends", metavar="NODE=ADDRESS... [port=NUMBER ...]", nargs=-1, required=True)
 @change_command
-def add_link(cluster: SettingsClient, wishes: ChangeOptions, name: str, ends: Sequence[str]) -> int:
+def add_link(cluster: SettingsClient, options: ChangeOptions, name: str, ends: Sequence[str]) -> int:
     """Add the link NAME.
 
     Give an address (or a serial device) for each node. You can also set port=, kind=, group=, ttl= and baud=."""
-    propose(cluster, wishes, change.add_link(cluster.agreed, name, *_parse_link_args(ends)))
+    propose(cluster, options, change.add_link(cluster.agreed, name, *_parse_link_args(ends)))
     return Exit.OK
 
 
@@ -64,18 +64,18 @@ def add_link(cluster: SettingsClient, wishes: ChangeOptions, name: str, ends: Se
 @click.argument("name")
 @click.argument("ends", metavar="NODE=ADDRESS... [port=NUMBER ...]", nargs=-1, required=True)
 @change_command
-def change_link(cluster: SettingsClient, wishes: ChangeOptions, name: str, ends: Sequence[str]) -> int:
+def change_link(cluster: SettingsClient, options: ChangeOptions, name: str, ends: Sequence[str]) -> int:
     """Change the addresses or the port of the link NAME."""
-    propose(cluster, wishes, change.change_link(cluster.agreed, name, *_parse_link_args(ends)))
+    propose(cluster, options, change.change_link(cluster.agreed, name, *_parse_link_args(ends)))
     return Exit.OK
 
 
 @link.command("remove")
 @click.argument("name")
 @change_command
-def remove_link(cluster: SettingsClient, wishes: ChangeOptions, name: str) -> int:
+def remove_link(cluster: SettingsClient, options: ChangeOptions, name: str) -> int:
     """Remove the link NAME."""
-    propose(cluster, wishes, change.remove_link(cluster.agreed, name))
+    propose(cluster, options, change.remove_link(cluster.agreed, name))
     return Exit.OK
 
 

@@ -1,7 +1,7 @@
 """`quorate node`: list the cluster's nodes, and add, replace, remove or rename them while it runs.
 
 `Agreed` is the part of quorate.toml that all nodes share. Each command builds a changed copy of it, and `propose` asks
-the cluster to commit that. `wishes` holds the common options, such as --dry-run and --force.
+the cluster to commit that. `options` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations
@@ -73,12 +73,12 @@ def _rows(config: str | None) -> list[dict[str, object]]:
 @click.option("--votes", type=int, default=1, show_default=True, help="How many votes the node has.")
 @_invite_option
 @change_command
-def add(cluster: SettingsClient, wishes: ChangeOptions, name: str, addresses: str, votes: int, invite: bool) -> int:
+def add(cluster: SettingsClient, options: ChangeOptions, name: str, addresses: str, votes: int, invite: bool) -> int:
     """Add the node NAME.
 
     Give its address on each link. The command prints what to type on the new node."""
     new_settings = change.add_node(cluster.agreed, name, addresses.split(","), votes)
-    if propose(cluster, wishes, new_settings, warnings=_fencing_warnings(cluster, new_settings, name)):
+    if propose(cluster, options, new_settings, warnings=_fencing_warnings(cluster, new_settings, name)):
         _invite_node(cluster, new_settings, name, invite)
     return Exit.OK
 
@@ -119,21 +119,21 @@ def _invite_node(cluster: SettingsClient, new_settings: Agreed, name: str, invit
 @click.argument("addresses", metavar="[ADDRESS[,ADDRESS...]]", required=False)
 @_invite_option
 @change_command
-def replace(cluster: SettingsClient, wishes: ChangeOptions, name: str, addresses: str | None, invite: bool) -> int:
+def replace(cluster: SettingsClient, options: ChangeOptions, name: str, addresses: str | None, invite: bool) -> int:
     """Replace the machine of the node NAME with a new one that has an empty disk."""
     new_settings = cluster.agreed
     _require_node(new_settings, name)
     if name in cluster.online_nodes:
         raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; stop it first: quorate stop --node {name}")
-    cluster.check_replaceable(name, wishes.force)
+    cluster.check_replaceable(name, options.force)
     if addresses:
         new_settings = change.set_node_addresses(new_settings, name, addresses.split(","))
     if new_settings.is_equivalent(cluster.agreed):
         click.echo(f"A new machine takes the place of {name}, with its name, id and addresses.")
         click.echo("The former one must never be started again: it has the cluster's key, and this name.")
-        if wishes.dry_run or not ask_confirmation(wishes, f"Invite the new {name}?"):
+        if options.dry_run or not ask_confirmation(options, f"Invite the new {name}?"):
             return Exit.OK
-    elif not propose(cluster, wishes, new_settings):
+    elif not propose(cluster, options, new_settings):
         return Exit.OK
     _invite_node(cluster, new_settings, name, invite)
     return Exit.OK
@@ -149,7 +149,7 @@ def _require_node(cluster_settings: Agreed, name: str) -> None:
 @click.argument("name")
 @click.option("--stop", is_flag=True, help="If the node runs, move its services away and stop it first.")
 @change_command
-def remove(cluster: SettingsClient, wishes: ChangeOptions, name: str, stop: bool) -> int:
+def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: bool) -> int:
     """Remove the node NAME from the cluster for good."""
     new_settings = change.remove_node(cluster.agreed, name)
     if name == cluster.settings.node:
@@ -162,7 +162,7 @@ def remove(cluster: SettingsClient, wishes: ChangeOptions, name: str, stop: bool
     if is_up:
         check_removable(cluster, name)
     references = node_references(_cib(cluster), name)
-    if not propose(cluster, wishes, new_settings, before_change=(lambda: _stop(cluster, name)) if is_up else None):
+    if not propose(cluster, options, new_settings, before_change=(lambda: _stop(cluster, name)) if is_up else None):
         return Exit.OK
     definite_references = [mention for mention in references if mention.is_certain]
     if definite_references:
@@ -181,7 +181,7 @@ def _stop(cluster: SettingsClient, name: str) -> None:
 @click.argument("former", metavar="OLD")
 @click.argument("name", metavar="NEW")
 @change_command
-def rename(cluster: SettingsClient, wishes: ChangeOptions, former: str, name: str) -> int:
+def rename(cluster: SettingsClient, options: ChangeOptions, former: str, name: str) -> int:
     """Rename the node OLD to NEW. The node must be stopped."""
     new_settings = change.rename_node(cluster.agreed, former, name)
     if former in cluster.online_nodes:
@@ -192,7 +192,7 @@ def rename(cluster: SettingsClient, wishes: ChangeOptions, former: str, name: st
         for mention in uncertain_references
     ]
     warnings += _lock_owner_warnings(new_settings, former, name)
-    if propose(cluster, wishes, new_settings, warnings=warnings):
+    if propose(cluster, options, new_settings, warnings=warnings):
         click.echo(
             f"{former} is {name} from its next start on; give the machine that name, too: hostnamectl set-hostname {name}"
         )

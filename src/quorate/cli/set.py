@@ -1,7 +1,7 @@
 """`quorate set`: change an option that all nodes share.
 
 The command builds a changed copy of `cluster.agreed`, the shared part of quorate.toml, and `propose` asks the cluster
-to commit it. `wishes` holds the common options, such as --dry-run and --force.
+to commit it. `options` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations
@@ -34,6 +34,6 @@ def parse_pairs(args: Sequence[str]) -> dict[str, str]:
 @click.command("set", help=f"Set {', '.join(SETTABLE_KEY_NAMES)}, votes.NODE, or an option of [quorum] on all nodes.")
 @click.argument("values", metavar="NAME=VALUE...", nargs=-1, required=True)
 @change_command
-def set_options(cluster: SettingsClient, wishes: ChangeOptions, values: Sequence[str]) -> int:
-    propose(cluster, wishes, change.set_options(cluster.agreed, parse_pairs(values)))
+def set_options(cluster: SettingsClient, options: ChangeOptions, values: Sequence[str]) -> int:
+    propose(cluster, options, change.set_options(cluster.agreed, parse_pairs(values)))
     return Exit.OK

@@ -2,7 +2,7 @@
 
 The *agreed* settings are the part of quorate.toml that the cluster has committed for all nodes. Their `epoch` counts
 the changes. Each node also keeps a copy in its own file, which somebody may have edited. `propose` asks the cluster to
-commit new settings, and `wishes` holds the common options, such as --dry-run and --force.
+commit new settings, and `options` holds the common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ def _diff(config: str | None) -> int:
 @settings.command()
 @click.argument("node", required=False)
 @change_command
-def adopt(cluster: SettingsClient, wishes: ChangeOptions, node: str | None) -> int:
+def adopt(cluster: SettingsClient, options: ChangeOptions, node: str | None) -> int:
     """Use the quorate.toml of NODE (default: this node) as the settings of all nodes."""
     name = node or cluster.settings.node
     answers = cluster.query_fitness(cluster.agreed)
@@ -97,7 +97,7 @@ def adopt(cluster: SettingsClient, wishes: ChangeOptions, node: str | None) -> i
     current_settings = cluster.agreed
     propose(
         cluster,
-        wishes,
+        options,
         msgspec.structs.replace(file, epoch=current_settings.epoch, identity=current_settings.identity),
         ignore_files=True,
     )
