@@ -12,7 +12,7 @@ import os
 
 import quorate
 
-COPIES = ".quorate-builds"  # the directory in site-packages that holds the copies
+COPIES = ".quorate-builds"  # in site-packages
 ORIGIN = "origin"
 LOCK = "lock"
 

@@ -73,7 +73,8 @@ class _FormerNameFinder:
 
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> "ModuleSpec | None":
         current_module = current_name(fullname)
-        if current_module is None or fullname == "laboratory":  # That one is a file, which adds names of its own.
+        # `laboratory` itself is a real file, which adds names of its own
+        if current_module is None or fullname == "laboratory":
             return None
         from importlib.machinery import ModuleSpec
         from importlib.util import find_spec

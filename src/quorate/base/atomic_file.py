@@ -33,7 +33,7 @@ def write(
 
     - `durable`: the file survives a power failure once this returns. That is not needed in /run, or for data that no
       decision depends on.
-    - `is_masked`: the umask applies to `mode`.
+    - `applies_umask`: the umask applies to `mode`.
     - `prepare`: called with the descriptor of the temporary file before the rename, to set an owner or a time.
     """
     with _temporary_file(path, data, mode, durable=durable, is_masked=is_masked, prepare=prepare) as temporary_path:

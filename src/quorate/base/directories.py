@@ -1,8 +1,9 @@
 """Creates quorate's own directories with the same permissions, whichever process creates them first.
 
 A daemon, a command or an agent may be the first to run on a machine, under any umask. An older release or an
-administrator may have created a directory that is open to too many users. `own` creates such a directory or corrects
-it, so the next start repairs it. `make` is for directories in which other programs have files too.
+administrator may also have left a directory open to too many users. `own` is for directories that only quorate uses,
+and corrects such permissions at the next start. `make` is for directories in which other programs have files too, and
+leaves an existing one alone.
 """
 
 from __future__ import annotations
@@ -48,8 +49,9 @@ def own(path: Path, mode: int) -> None:
 
 
 def _fix_permissions(path: Path, mode: int) -> None:
-    """Correct the owner and mode of a directory. A sticky one such as /tmp is left alone: the settings may name it, but
-    it is shared.
+    """Correct the owner and mode of a directory.
+
+    A sticky one such as /tmp is left alone. The settings may name it as quorate's directory, but it is shared.
     """
     info = path.lstat()
     if stat.S_ISLNK(info.st_mode) and info.st_uid not in (0, os.geteuid()):

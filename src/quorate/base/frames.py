@@ -66,7 +66,7 @@ def _receive_exactly(connection: socket.socket, count: int) -> bytes:
 
 
 class FrameReader:
-    """Splits a byte stream into frames. `complete` is the number of frames completed so far."""
+    """Splits a byte stream into frames."""
 
     def __init__(self, frame_bytes_max: int) -> None:
         self._limit = frame_bytes_max
@@ -101,7 +101,7 @@ class FrameReader:
 
 
 class FrameWriter:
-    """The output buffer for a non-blocking descriptor. `pending` is the number of buffered bytes."""
+    """The output buffer for a non-blocking descriptor."""
 
     def __init__(self, pending_bytes_max: int) -> None:
         self._limit = pending_bytes_max

@@ -1,8 +1,9 @@
 """Turns names that come from the kernel into text.
 
-Mount points, file names and process names are bytes, and any user can choose them. Strict decoding raises for those that are not UTF-8.
-Python's own way, surrogates, raises later, when the name is written to a socket or the recording. So such bytes are written out here, as
-`\\xe9`. The result is for comparing and showing: it no longer opens a file with such a name.
+Mount points, file names and process names are bytes, and any user can choose them. Strict decoding raises an error if
+they are not UTF-8. Python's surrogate escapes only postpone that error until the name is written to a socket or a log.
+So this module replaces each invalid byte with a backslash escape of its hexadecimal value. The result can be compared
+and shown, but it no longer opens a file with such a name.
 
 `tests/unit/repository/test_guarded_input.py` finds code that reads the kernel's files in another way.
 """

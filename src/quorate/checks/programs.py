@@ -1,9 +1,9 @@
 """Runs the programs that a check needs, such as a service's configuration test in `quorate drill --check`. `run` is the
 only function that does so (tests/unit/checks/test_check_programs.py).
 
-It guarantees that a program runs only with the privileges of the users who can modify it: root executes nothing that
-another user can write, and a service's user nothing that a third user can write. There is no shell, and time and output
-are bounded.
+A program runs only with the privileges of the users who can modify it. So root executes nothing that another user can
+write, and a service's user executes nothing that a third user can write. There is no shell, and time and output are
+bounded.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
     code: int | None  # None if it timed out, -1 if it could not be started
     data: bytes = b""
     errors: str = ""
-    created: tuple[str, ...] = ()  # the directories that it created in its sandbox
+    created: tuple[str, ...] = ()  # in its sandbox
 
     @property
     def out(self) -> str:
@@ -76,10 +76,10 @@ def run(
     seconds: float = TIMEOUT_SECONDS,
     bytes_max: int | None = OUTPUT_BYTES_MAX,
 ) -> ProgramResult:
-    """Run a program for a check. Raises NotChecked.
+    """Run a program for a check. Raises `NotChecked`.
 
-    `loads` names the configuration files, libraries and other programs that it may load or execute. A program that
-    belongs to a service needs a `sandbox`, where it gets no standard input. Only system queries and quorate's own
+    `loaded_paths` names the configuration files, libraries and other programs that it may load or execute. A program
+    that belongs to a service needs a `sandbox`, where it gets no standard input. Only system queries and quorate's own
     programs run without one.
     """
     variables = dict(environ) if environ is not None else {"PATH": os.environ.get("PATH", DEFAULT_PATH), "LC_ALL": "C"}

@@ -186,7 +186,8 @@ def mount_empty_disks(disks: list[str], directories: list[str]) -> None:
             mount_tmpfs(disk, "16m")
     for directory in directories:
         if any(directory.startswith(disk.rstrip("/") + "/") for disk in disks) and not os.path.lexists(directory):
-            with contextlib.suppress(OSError):  # the mount point is missing, which is reported as a fact of its own
+            # the mount point is missing; the check reports that separately
+            with contextlib.suppress(OSError):
                 os.makedirs(directory, exist_ok=True)
                 os.chmod(directory, 0o1777)
 

@@ -65,7 +65,11 @@ def with_interpreter(program: str) -> tuple[str, ...]:
 
 @functools.cache
 def _administrators() -> frozenset[int]:
-    """Return root, the owner of "/" (the host's root, as a user namespace shows it), and the owner of this code, which root runs anyway."""
+    """Return the uids that are always trusted.
+
+    They are root, the owner of "/" (which is the host's root as a user namespace shows it), and the owner of this code
+    (which root runs anyway).
+    """
     return frozenset((0, os.stat("/").st_uid, os.stat(__file__).st_uid))
 
 

@@ -1,9 +1,10 @@
 """The command `quorate apply FILE`: its options, confirmation prompts, output and exit codes.
 
 FILE is a *document*: a declarative description of the whole cluster, with its settings, nodes and resources. The
-command makes the running cluster match it, or with --local only this machine's quorate.toml.
+command makes the running cluster match it. With --local, it only makes this machine's quorate.toml match it.
 
-The *settings* are the part of quorate.toml that all nodes share (`Agreed`). The *configuration* is the CIB's.
+The *settings* are the part of quorate.toml that all nodes share. The *configuration* is the configuration section of
+the CIB.
 """
 
 from __future__ import annotations
@@ -53,8 +54,8 @@ class Report(msgspec.Struct, kw_only=True):
     differs: bool = False  # the cluster did not match the document
     changed: bool = False  # this run has changed the cluster, even if it failed afterwards
     summary: str = ""
-    settings: tuple[str, ...] = ()  # the changes to the settings
-    difference: tuple[str, ...] = ()  # the changes to the configuration
+    settings: tuple[str, ...] = ()
+    difference: tuple[str, ...] = ()
     outage: Outage = Outage()
     kept: tuple[str, ...] = ()  # standby, maintenance and the like that stay in force
     ended: tuple[str, ...] = ()  # standby, maintenance and the like that the document ends

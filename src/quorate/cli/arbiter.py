@@ -1,8 +1,8 @@
 """`quorate arbiter`: add, change or remove arbiters while the cluster runs.
 
 An arbiter is a third party (quorum disk, lock service, witness, ...) that helps to decide whether a partition may run
-resources. Each command builds a changed copy of `cluster.agreed`, the settings that all nodes share, and `propose` asks
-the cluster to commit it. `options` holds the common options, such as --dry-run and --force.
+resources. Each command builds a changed copy of the settings that all nodes share, and asks the cluster to commit it.
+All commands take common options, such as --dry-run and --force.
 """
 
 from __future__ import annotations

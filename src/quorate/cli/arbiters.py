@@ -57,7 +57,8 @@ def format_table(electorate: Electorate, arbiters: Sequence[Arbiter], policy: st
         "members",
         f"votes ({electorate.needed} needed)",
         *names,
-        # whether the grace period after the loss still runs, in which an arbiter's silence is not a verdict yet
+        # whether the grace period after a node's loss is still running; during it, an arbiter's silence does not count
+        # as an answer yet
         "moment",
         "keep",
         "fence",
@@ -184,7 +185,7 @@ def format_status(data: dict[str, Any]) -> str:
     if data["tie_breaker"]:
         lines.append(f"Tie:        half of the votes is enough with {data['tie_breaker']}")
     lines.append(f"DC:         {data['dc'] or 'none'}" + (" (it asks)" if data["dc"] == data["node"] else ""))
-    if data["deliberating"]:
+    if data["deliberating"]:  # a node is lost, and an arbiter has not answered yet
         lines.append("Moment:     a node is lost and an arbiter's answer is awaited; nothing is started")
     for permission, reason in data["missing"]:  # the rights that this partition lacks
         lines.append(f"Missing:    {permission}: {reason}")
@@ -212,8 +213,8 @@ def format_status(data: dict[str, Any]) -> str:
 def _format_weight(row: dict[str, Any]) -> str:
     """Describe what an arbiter can do.
 
-    A voting arbiter is "held" if the node that runs the services always holds its grant, and "smart" if a node asks for
-    the grant only when another node is lost.
+    A voting arbiter is labelled "held" if the node that runs the services holds the arbiter's votes all the time. It is
+    labelled "smart" if a node asks for them only when another node is lost.
     """
     if row["nature"] == "vote":
         return f"votes {row['votes']}" + (", held" if row["hold"] else ", smart")
@@ -223,8 +224,12 @@ def _format_weight(row: dict[str, Any]) -> str:
 def _format_state(row: dict[str, Any], data: dict[str, Any]) -> str:
     """Describe an arbiter's current answer.
 
-    In `row`, "word" is the verdict in effect, "counts" says whether it is still in force, and "left_ms" is for how
-    long. "last" is the verdict of the latest poll, which was "last_ms" ago.
+    The keys of `row` are:
+    - "word": the verdict in effect.
+    - "counts": whether that verdict is still in force.
+    - "left_ms": how long it stays in force.
+    - "last": the verdict of the latest poll.
+    - "last_ms": how long ago that poll was.
     """
     if row["nature"] == "postpone":
         return "waits" if data["postponed"] else "nothing to postpone"

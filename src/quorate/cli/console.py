@@ -1,7 +1,7 @@
 """`quorate console`: opens and closes sessions of the web console.
 
-Output that a script needs goes to standard output, and all other text to standard error. Closed sessions are stored as
-a secret that is replicated to all nodes.
+Output that a script needs goes to standard output, and all other text to standard error. Closing a user's sessions
+stores a revocation as a secret, which is replicated to all nodes.
 """
 
 from __future__ import annotations

@@ -102,8 +102,8 @@ def load_config(path: Path) -> detector_file.DetectorFile:
 async def _probe_once(config: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
     """Probe until the findings are confirmed, print them, and return the exit code.
 
-    At most twice as many rounds are run as a stable result needs. Findings that keep flapping are then reported
-    unconfirmed.
+    A finding is confirmed once `config.confirm` rounds have seen it. At most twice that many rounds are run. Findings
+    that keep flapping are then reported unconfirmed.
     """
     prober, confirmation = Prober(config), FindingDebouncer(config.confirm)
     for _ in range(2 * config.confirm):
@@ -129,7 +129,7 @@ async def _probe_continuously(config: detector_file.DetectorFile, output: str, m
         asyncio.get_running_loop().add_signal_handler(signal_number, stop_requested.set)
     while not stop_requested.is_set():
         outcome = await _run_round(prober, confirmation)
-        # with only unconfirmed findings, the state is still open
+        # if there are only unconfirmed findings, the state is not known yet
         if outcome.findings or not outcome.unconfirmed:
             keys = {finding.key for finding in outcome.findings}
             if keys != printed_keys:

@@ -1,17 +1,16 @@
 """The command `quorate disk`: creates, shows and checks a quorum disk, and writes a poison pill to a node (for the
 fence agent).
 
-Terms:
-- quorum disk: a shared block device, like SBD's. It is one kind of *arbiter*, a third party that helps to decide which
-  partition continues.
-- slot: one node's area on the disk. Only that node writes its `Record` there, which has its heartbeat and its part of
-  the lock. A block that cannot be used is read as a `Fault`.
-- lock: a lease that the nodes agree on through their records. One node holds it at a time, and the disk's vote counts
-  for that node's partition.
-- term: one holder's tenure of the lock. Terms have increasing numbers.
-- poison pill: a message on the disk that tells one node to self-fence. The class `Letter`, the JSON output and the
-  options call it a "letter". To *evict* a node is to fence it with a poison pill.
-- boot: the id of one boot of a node. A lock and a poison pill apply to one boot only.
+A quorum disk is a shared block device, like SBD's. It is one kind of *arbiter*, a third party that helps to decide
+which partition continues. It holds:
+- a *slot* for each node, where only that node writes its `Record`, with its heartbeat and its part of the lock. A block
+  that cannot be used is read as a `Fault`.
+- the *lock*, a lease that the nodes agree on through their records. One node holds it at a time, and the disk's vote
+  counts for that node's partition. Each tenure of the lock is a *term*, with an increasing number.
+- *poison pills*, which tell a node to self-fence. The JSON output and the options call one a "letter". To *evict* a
+  node is to fence it with a poison pill.
+
+The lock and a poison pill apply to only one boot of a node, which is identified by its boot id.
 """
 
 from __future__ import annotations

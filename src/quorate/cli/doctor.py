@@ -55,7 +55,7 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         click.echo("UNKNOWN: the settings cannot be read, so nothing else was looked at")
         return text.EXIT_UNKNOWN
     except (OSError, CibError) as error:
-        # raised by quorate, with a complete message
+        # An OSError without `strerror` was raised by quorate itself, and its message is complete.
         has_own_message = isinstance(error, OSError) and error.strerror is None
         click.echo(
             f"error: {error}" if has_own_message else f"error: {file}: {getattr(error, 'strerror', None) or error}",

@@ -156,7 +156,7 @@ def dot(as_svg: bool, file: str | None, output: str | None) -> None:
             with open(call.resolve_path(output), "w", encoding="utf-8") as stream:
                 stream.write(text)
     except BrokenPipeError:
-        os._exit(141)
+        os._exit(141)  # 128 + SIGPIPE
     except OSError as error:
         click.echo(f"quorate: {output}: {error.strerror}", err=True)
-        sys.exit(73)
+        sys.exit(73)  # EX_CANTCREAT

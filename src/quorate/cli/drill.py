@@ -1,8 +1,8 @@
-"""`quorate drill --check [SERVICE...]` and `quorate drill SERVICE [--hard]`.
+"""The commands `quorate drill --check [SERVICE...]` and `quorate drill SERVICE [--hard]`.
 
 A drill is a test failover: it moves a service to another node and back, and measures the outage. The service's *home*
-is the node on which it ran before. With `--check`, the command only asks the nodes whether they could start the
-services.
+is the node on which it ran before the drill. A *hard* drill powers that node off with its fence device. With `--check`,
+the command only asks the nodes whether they could start the services.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""`quorate fronts`: start the process that holds this node's volume exports.
+"""`quorate fronts`: start the background process that holds all volume exports of this node.
 
-A *front* is a volume export: the device between a volume on shared disks and its iSCSI targets. One background process
-holds all fronts of the node. The code calls it the *holder* or the *keeper*.
+A volume export (a *front*) is the device between a volume on shared disks and its iSCSI targets.
 """
 
 from __future__ import annotations

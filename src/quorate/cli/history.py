@@ -2,9 +2,9 @@
 
 It shows, compares and restores earlier configurations, which each node keeps in its state directory.
 
-A *fork* is a configuration that a node had but the cluster did not adopt. Its `document` is that configuration, and its
-`base`, if known, is the configuration from which it diverged. crm_mon warns about a fork with lost changes until
-somebody has looked at it, which marks it as *seen*.
+A *fork* is a configuration that a node had but the cluster did not adopt. Its `document` is that configuration. Its
+`base`, if known, is the configuration from which it diverged. If a fork contains changes that the cluster lacks,
+crm_mon warns about it until an administrator has viewed it. Viewing a fork marks it as *seen*.
 """
 
 from __future__ import annotations

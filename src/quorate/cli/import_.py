@@ -1,7 +1,8 @@
 """The command `quorate import [STEP]`, which migrates a Corosync and Pacemaker cluster to quorate.
 
-This module works out quorate's files from the old cluster's, and reports what will differ. The later steps are in the
-module `steps`. The *engine* is the membership and messaging layer: quorate's own ("heartbeat"), or Corosync.
+This module implements the first step: it derives quorate's files from those of the old cluster, and reports what will
+differ. The later steps are in the module `steps`. The *engine* is the membership and messaging layer: quorate's own
+("heartbeat"), or Corosync.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from quorate.tools.migration import old_cluster, steps
 from quorate.tools.node_files import is_local
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
-STEPS = {  # The steps of a migration, in order, each with its help text.
+STEPS = {  # the steps of a migration, in order, each with its help text
     "files": "read the old cluster, and write the files of this node",
     "hold": "make Pacemaker leave the services alone (once, on one node)",
     "switch": "stop Pacemaker and start quorate (on each node)",

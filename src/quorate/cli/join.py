@@ -1,9 +1,10 @@
-"""`quorate join`: makes this machine a cluster node, with the files of a node on which `quorate invite` runs.
+"""`quorate join`: make this machine a cluster node, with files from a node on which `quorate invite` runs.
 
-The inviting node shows a one-time *code*, which authenticates the connection, and sends its quorate.toml as an *offer*.
-`plan_join` decides which node this is, what its quorate.toml will contain, and whether anything forbids writing it. The
-inviting node learns the result before it sends the key. A file that is replaced is kept as NAME.old. Nothing is
-started.
+The inviting node shows a one-time *code*, which authenticates the connection. It then sends its quorate.toml, the
+*offer*. From the offer, `plan_join` works out which node this machine is, what its own quorate.toml will contain, and
+whether that file may be written. The inviting node sends the cluster key only after it has received that result.
+
+A file that is replaced is kept as NAME.old. The command does not start the cluster stack.
 """
 
 from __future__ import annotations
@@ -173,7 +174,7 @@ def write_files(plan: JoinPlan, key: str, target: Path) -> None:
 
 
 class _WrongSourceAddress(Exception):
-    """The code is valid only for addresses other than the one that this machine connected from."""
+    """The inviting node accepts the code only from certain addresses, and this machine connected from another one."""
 
     def __init__(self, refusal: enrolment.Refusal) -> None:
         super().__init__(refusal.reason)
@@ -290,7 +291,9 @@ def _refusal(reason: str) -> enrolment.Refusal:
 
 
 async def _try_send(channel: EnrolmentChannel, message: enrolment.Message) -> None:
-    """Send a message and ignore a broken connection. The local result stands even if the peer does not learn of it."""
+    """Send a message, and ignore a broken connection. The result on this machine is the same even if the peer never
+    receives it.
+    """
     with contextlib.suppress(ChannelError):
         await channel.send(message)
 

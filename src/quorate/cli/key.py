@@ -54,9 +54,7 @@ def key(what: str, config: str | None) -> int:
 
 
 def format_status(status: engine_control.KeyStatus) -> list[str]:
-    """Return the lines that describe the state of the keys, and the next step of a key rotation. An epoch is a key's
-    generation number.
-    """
+    """Return the lines that describe the state of the keys, and the next step of a key rotation."""
     newest_epoch = status.accepted_epochs[0]
     lines = [
         f"this node sends with epoch {status.sending_epoch} and accepts {' and '.join(map(str, status.accepted_epochs))}"

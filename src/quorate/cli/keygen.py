@@ -136,7 +136,7 @@ def _reason_to_keep_old_key(target: Path, newest_epoch: int) -> str:
 
 
 def _is_corosync() -> bool:
-    """Return whether this node's engine is Corosync. Raises SettingsError in the same case as `_key_path`."""
+    """Return whether this node's engine is Corosync. Raises SettingsError if quorate.toml exists but is unusable."""
     config_file = config_path(None)
     return config_file.exists() and read_settings(config_file).engine == "corosync"
 

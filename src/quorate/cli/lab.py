@@ -62,8 +62,9 @@ def _members(configuration: etree._Element) -> list[etree._Element]:
 
 
 def adapt_for_lab(tree: etree._Element, nodes: Sequence[str], real_agents: bool) -> str:
-    """Return the configuration as XML for the lab, with the lab's node ids and fence agent and, unless `real_agents`,
-    dummy services.
+    """Return the configuration as XML for the lab, with the lab's node ids and fence agent.
+
+    Dummy agents replace the services unless `real_agents` is set.
     """
     configuration = etree.fromstring(etree.tostring(configuration_of(tree)))
     for member in _members(configuration):
@@ -336,7 +337,7 @@ def _open_laboratory(name: str, *nodes: str) -> Laboratory:
     fail_on_problem(needs())
     running_labs = left_up()
     if nodes and name == NAME_DEFAULT and len(running_labs) == 1:
-        name = running_labs[0]  # It is the only one that can be meant.
+        name = running_labs[0]  # only one lab is running, so the user must mean that one
     laboratory = _call_or_fail(lambda: Laboratory.named(name))
     if unknown_node := next((node for node in nodes if node not in laboratory.plan.nodes), None):
         raise click.UsageError(

@@ -1,11 +1,10 @@
 """`quorate leave --forget`: remove this node from its cluster permanently.
 
-A node that has left can no longer change the settings, so it asks another node to remove it (the request `SeeOut`). The
-other node moves this node's resources away, stops this node, and then deletes it from the settings. The reply cannot
-reach a stopped node, so this command only knows that the local node has stopped.
+A node that has left can no longer change the settings, so it asks another node to remove it. The other node moves this
+node's resources away, stops this node, and then deletes it from the settings. The reply cannot reach a stopped node, so
+this command only knows that the local node has stopped.
 
-`cluster.agreed` is the part of quorate.toml that all nodes share, and `propose` asks the cluster to commit a changed
-copy of it. `options` holds the common options, such as --dry-run and --force.
+`cluster.agreed` is the part of quorate.toml that all nodes share.
 """
 
 from __future__ import annotations
@@ -53,6 +52,7 @@ def leave(cluster: SettingsClient, options: ChangeOptions, forget: bool) -> int:
         raise CommandFailed(
             Exit.TEMPFAIL, f"no other node is up that could take {local_node} out of the list; start one first"
         )
+    # a dry run, because the peer makes the real change
     propose(cluster, msgspec.structs.replace(options, dry_run=True), new_settings)
     _check_impact(cluster, local_node, options.force)
     if options.dry_run or not ask_confirmation(options, f"Does {local_node} leave the cluster for good?"):

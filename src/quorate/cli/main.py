@@ -1,7 +1,7 @@
 """The `quorate` command, the single entry point for administering quorate itself.
 
-Each subcommand has a module in this package that is imported only when it is used, so that `quorate --help` and a wrong
-name cost nothing. Usage errors exit with 64, as in Pacemaker's commands.
+Each subcommand has a module in this package. That module is imported only when the subcommand is used, so
+`quorate --help` and a mistyped subcommand respond quickly. Usage errors exit with 64, as in Pacemaker's commands.
 """
 
 from __future__ import annotations

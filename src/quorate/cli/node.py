@@ -202,8 +202,8 @@ def rename(cluster: SettingsClient, options: ChangeOptions, former: str, name: s
 def _lock_owner_warnings(new_settings: Agreed, old_name: str, name: str) -> Iterator[str]:
     """Yield a warning for each lock service (an arbiter of the kind "lock") that knows the node by its old name.
 
-    A lock service grants its lock only to the names in its own configuration file. The renamed node may not ask for the
-    lock until the other nodes are lost, so the mismatch would show only then.
+    A lock service grants its lock only to the names in its own configuration file. The renamed node might first request
+    the lock when the other nodes are lost, so the mismatch could go unnoticed until then.
     """
     for arbiter in new_settings.arbiters:
         if arbiter.kind == "lock":

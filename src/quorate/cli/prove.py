@@ -36,9 +36,9 @@ EXIT_SAFE, EXIT_WARNING, EXIT_UNSAFE, EXIT_INCOMPLETE = 0, 1, 2, 3  # exit codes
 def exit_code(inputs: Inputs, proof: Proof) -> int:
     """Return the exit code for a proof.
 
-    A service that runs twice is always unsafe. So is a single fault with a grave verdict, or one in which fencing fails
-    or hits the wrong node, because that would be grave if the services ran on other nodes. Any other bad outcome,
-    including a grave one of a double fault, is only a warning.
+    The result is unsafe if a service runs twice, or if a single fault has a grave verdict. It is also unsafe if, after
+    a single fault, fencing fails or hits the wrong node: with the services on other nodes, that fault would be grave.
+    Any other bad outcome is only a warning, even a grave verdict for two simultaneous faults.
     """
     verdicts = proof.verdicts
     if any(
@@ -171,7 +171,7 @@ def show_case(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
         inputs.settings,
         inputs.cib,
         select=lambda fault: fault.id == case,
-        in_pairs="-" in case,
+        in_pairs="-" in case,  # the id of a pair of faults contains "-"
         recorded_durations=inputs.recorded_durations,
     )
     matching_verdicts = [verdict for verdict in proof.verdicts if verdict.id == case]

@@ -1,7 +1,7 @@
-"""The command `quorate reload`: switches this node to the installed version of quorate while its services keep running.
+"""The command `quorate reload`: switch this node to the installed version of quorate while its services keep running.
 
-The command tests the installed files, waits until a reload is safe (`reload_lock`), and asks the supervisor to do the
-work (`supervisor/succession`). The supervisor is the parent of the node's other processes.
+The command tests the installed files and waits until a reload is safe (see the module `reload_lock`). It then asks the
+supervisor, the parent of the node's other processes, to replace them (see `supervisor/succession`).
 """
 
 from __future__ import annotations

@@ -3,9 +3,10 @@
 It is safe when the cluster is idle and no other node is reloading. The requests go to the local *manager*, the node's
 main daemon.
 
-The nodes take turns by means of a node attribute, the *reload claim*, which each sets for itself. The replicated log
-puts these changes in one order, so a node that sees another claim beside its own withdraws its claim and waits. A claim
-disappears with its node: a node that is lost and fenced during a reload blocks no other.
+The nodes take turns by means of a node attribute, the *reload claim*. A node sets its own claim and then reads all
+claims. If another node has one too, it withdraws its own and waits. This works because the replicated log gives all
+nodes the same order of attribute changes. A claim disappears with its node, so a node that is lost and fenced during a
+reload does not block the others.
 """
 
 from __future__ import annotations
@@ -28,7 +29,8 @@ from quorate.supervisor import reloading
 
 ENGINE_UPTIME_MIN_NS = (
     61 * SECOND
-    # nodes of older versions consider an engine faulty if it exits more often than this (core/manager/engine_restarts)
+    # Nodes of older versions consider an engine faulty if it exits after a shorter uptime
+    # (core/manager/engine_restarts).
 )
 _RETRY_SECONDS = 1.0
 _TIMEOUT_SECONDS = 30

@@ -36,7 +36,8 @@ from quorate.tools.client import ANSWER_SECONDS, AnswerT, raw_settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
 
-# Format what a replayed node knew at a moment, what it was allowed to do, and why.
+# The following constants and functions format what a replayed node knew at a moment, what it was allowed to do, and
+# why.
 
 
 LOG_WINDOW_NS = 10 * SECOND  # the node's log messages are shown this far back

@@ -1,8 +1,8 @@
 """`quorate settings`: show the settings that the nodes share, and resolve files that differ from them.
 
 The *agreed* settings are the part of quorate.toml that the cluster has committed for all nodes. Their `epoch` counts
-the changes. Each node also keeps a copy in its own file, which somebody may have edited. `propose` asks the cluster to
-commit new settings, and `options` holds the common options, such as --dry-run and --force.
+the changes. Each node also keeps a copy in its own quorate.toml, which somebody may have edited. Such an edit can be
+adopted by the cluster, or discarded.
 """
 
 from __future__ import annotations

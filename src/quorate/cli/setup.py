@@ -1,5 +1,6 @@
-"""`quorate setup`: after an installation with pip, pipx or uv, does the system integration that the Debian package does
-by itself.
+"""`quorate setup`: integrate quorate into the system after an installation with pip, pipx or uv.
+
+The Debian package does the same by itself.
 """
 
 from __future__ import annotations
@@ -241,8 +242,8 @@ def _owners(paths: list[Path], root: Path) -> dict[Path, str]:
 def _owners_by_rpm(paths: list[Path], root: Path) -> dict[Path, str]:
     """Ask rpm which packages own these files.
 
-    It prints one line for each file: the package name, or a sentence. Its database may be locked if rpm itself has
-    called `quorate setup`.
+    rpm prints one line for each file: the package name, or a sentence if it cannot name one. The query has a timeout,
+    because the database may be locked if rpm itself has called `quorate setup`.
     """
     argv = ["rpm", f"--root={root.absolute()}", "--query", "--queryformat", "%{NAME}\\n", "--file", *map(str, paths)]
     try:
@@ -257,7 +258,7 @@ def _owners_by_rpm(paths: list[Path], root: Path) -> dict[Path, str]:
 
 
 def _running_service(services: Iterable[Unit], root: Path) -> str:
-    """Return the name of one of the services that is running, or ""."""
+    """Return the name of one of the units that is running, or ""."""
     if root != Path("/") or not os.path.isdir("/run/systemd/system"):
         return ""
     names = {unit.path.stem for unit in services} or set(OWN_COMMANDS)

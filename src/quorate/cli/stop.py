@@ -75,10 +75,9 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
 def confirm_stop(
     manager_socket: Path, node_settings: settings.Settings, node: str, force: bool, timeout_s: int
 ) -> bool:
-    """Return whether to stop `node`: either no quorum or service would be lost, or the user confirms or forces the
-    stop.
+    """Return whether `node` may be stopped.
 
-    Raises NotRunning.
+    It may if no quorum or service would be lost, or if the user confirms or forces the stop. Raises NotRunning.
     """
     from quorate.core.doctor import impact_of_leaving
     from quorate.model.cib import Cib

@@ -42,8 +42,9 @@ _P = ParamSpec("_P")
 
 
 def reports_failures(command: Callable[_P, int]) -> Callable[_P, int]:
-    """Decorate a command so that it prints a CommandFailed to stderr, one `error:` line per reason, and returns the
-    exit code.
+    """Decorate a command so that a CommandFailed is printed to stderr and becomes its exit code.
+
+    Each reason gets its own `error:` line.
     """
 
     @functools.wraps(command)

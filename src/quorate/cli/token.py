@@ -107,7 +107,7 @@ def revoke(name: str) -> int:
 
 
 def _fetch_tokens() -> tuple[Token, ...]:
-    # a request to no node only finds out the local node's name
+    # A request with an empty list of recipients is sent only to learn the local node's name.
     node = ask_peers(os.environ, peer_requests.AllSecrets(), ()).node
     answer = ask_peers(os.environ, peer_requests.AllSecrets(), (node,)).answers[node]
     if answer.problem:

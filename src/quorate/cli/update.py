@@ -217,7 +217,7 @@ def _run_update(
     is_verbose: bool,
     yes: bool,
 ) -> int:
-    cluster.settings()
+    cluster.settings()  # This call and the next are made only for the errors that they raise.
     cluster.updates()
     status, cib = cluster.status_and_cib()
     node_names = [*(node.name for node in status.nodes), *remote_nodes(cib)]
@@ -228,7 +228,8 @@ def _run_update(
     run_id = secrets.token_hex(6)
     for signal_number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(signal_number, _raise_interrupt)
-    signal.signal(signal.SIGPIPE, signal.SIG_IGN)  # `| head` must not leave the plan behind
+    # if the output pipe closes (`| head`), the plan must still be removed from the cluster
+    signal.signal(signal.SIGPIPE, signal.SIG_IGN)
     cluster.request_change("plan", run_id, turns, _expand_may_stop(options, cib))
     has_started = False
     try:

@@ -1,8 +1,7 @@
-"""`quorate what-if`: re-enacts a recorded incident in the simulator with another setting, and compares the outcomes.
+"""`quorate what-if`: re-enact a recorded incident in the simulator with another setting, and compare the outcomes.
 
-The incident comes from a node's recording of its inputs, as a list of `Fact`s (events). A `Script` holds its external
-events for the simulator. An outcome says which nodes were fenced, which actions failed, and where the services run
-afterwards.
+The incident is read from a node's recording as a list of events (`Fact`). Those that came from outside the cluster
+software form the `Script` that the simulator executes.
 """
 
 from __future__ import annotations

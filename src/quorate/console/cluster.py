@@ -2,7 +2,7 @@
 
 They do not use the socket of the manager (the node's main daemon) directly. A *staged change* is an uploaded
 configuration that is not committed yet. The *effects* of an action or change are what the cluster would do because of
-it. `Proof` is the result of a fault simulation, whereas `Principal.proof` is a credential.
+it. A `Proof` is the result of a fault simulation.
 """
 
 from __future__ import annotations

@@ -224,7 +224,8 @@ async def _warm_up(pages: Guard) -> None:
 
 def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the console in a child of the supervisor. It exits when its parent does, or on a signal."""
-    gc.freeze()  # What is loaded stays anyway. Scanning it would only cause shared pages to be copied.
+    # the loaded objects are never freed, and scanning them would only cause shared pages to be copied
+    gc.freeze()
     gc.enable()
     # close all other files that were inherited from the supervisor
     unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))

@@ -1,14 +1,12 @@
-"""Effects: the requests of the state machines of the manager, a node's main cluster process. The driver (daemon or
-simulator) executes them in list order.
+"""Effects: the actions that the manager's state machines ask their driver to perform, in list order.
 
-Machines inside the manager use `Log` to submit an entry to the replicated log, and `core/manager` turns that into
-traffic for the engine (the membership and messaging process). All other effects go to the driver. Every effect that
-takes time is answered by an event of `core/events` with the same key.
+The manager is a node's main cluster process, and the driver is the daemon or the simulator that runs it. Every effect
+that takes time is answered by an event of `core/events` with the same key. Only `Log` does not go to the driver:
+`core/manager` turns it into traffic for the engine (the membership and messaging process).
 
 Terms:
 - view: an agreed membership. Its *epoch* is a number that grows with each view.
-- promised epoch: the highest epoch that this node has agreed to take part in, as in Paxos. It is unrelated to a node's
-  *promise to self-fence* within a known time.
+- promised epoch: the highest epoch that this node has agreed to take part in, as in Paxos.
 - lineage: the highest epoch whose starting state a majority has on disk. When separated nodes meet, the configuration
   with the higher lineage wins.
 - fork: a configuration that has diverged from the cluster's.
@@ -101,23 +99,23 @@ class SavePromise(msgspec.Struct, frozen=True, kw_only=True):
     promised: int
     lineage: int
     dirty: bool = False  # the stored configuration holds changes that were never committed
-    forked: str = ""  # the name of the fork that it is; "" if it is not one
+    forked: str = ""  # set if the stored configuration is a fork; otherwise ""
 
 
 class SavePromiseTable(msgspec.Struct, frozen=True, kw_only=True):
-    """Durably store the table of the nodes' promises to self-fence. Answer: `Saved(key)`. It is returned in
-    `StoredState.promises`.
+    """Durably store the table of the nodes' promises to self-fence within a known time. Answer: `Saved(key)`. The next
+    start gets the table in `StoredState.promises`.
     """
 
     key: int
     data: bytes
-    # if true, a release that does not know such promises must refuse to run with this state directory
+    # if true, a quorate version that does not know such promises must refuse to run with this state directory
     binds_release: bool
 
 
 class SaveFork(msgspec.Struct, frozen=True, kw_only=True):
-    """Save this node's configuration, which the cluster did not choose, in a file that the report names. There is no
-    answer.
+    """Save this node's configuration to a file, because the cluster chose a different one. The accompanying report
+    names the file. There is no answer.
     """
 
     name: str
@@ -146,7 +144,7 @@ class SaveSettings(msgspec.Struct, frozen=True, kw_only=True):
     # A local edit of the settings file that is now obsolete, for `ManagerConfiguration.obsolete_edit`.
     obsolete_edit: Agreed | None = msgspec.field(
         default=None, name="passed"
-    )  # a local edit that is now obsolete, for `ManagerConfiguration.obsolete_edit`
+    )
 
 
 class SwitchEngine(msgspec.Struct, frozen=True, kw_only=True):
@@ -239,7 +237,7 @@ class CallRemote(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     node: str
-    call: int  # the number of this connection, which `RemoteHeard` and `RemoteLost` repeat
+    call: int  # `RemoteHeard` and `RemoteLost` repeat it
     address: str
     port: int
     is_of_machine: bool = False  # `address` may be the name of the node on which a container runs
@@ -285,9 +283,10 @@ class AskArbiter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SetFeederTerms(msgspec.Struct, frozen=True, kw_only=True):
-    """Send these terms, the conditions under which the watchdog may be fed, to the feeder (the process that feeds it).
+    """Tell the feeder, the process that feeds the watchdog, under which conditions (`terms`) it may do so.
 
-    From now on, the driver checks each resource start against them (`core/promises/feeding.start_refusal`).
+    From now on, the driver also checks each resource start against these conditions
+    (`core/promises/feeding.start_refusal`).
     """
 
     terms: FeederTerms

@@ -34,18 +34,17 @@ from quorate.model.zones import UTC, Zone
 class StoredState(msgspec.Struct, frozen=True, kw_only=True):
     """The state that was on disk at startup."""
 
-    # The highest epoch that this node has agreed to take part in, as in Paxos. It was stored by `SavePromise` or
-    # `SaveState`.
+    # The highest epoch that this node has agreed to take part in, as in Paxos.
     promised: int
     position: entries.Position  # the log position after all entries of `journal`
     cib: bytes | None  # None if nothing was stored
     report: str = ""  # names a damaged file that was skipped
     # The changes since `cib`, as encoded `entries.Change`, each with the log position after it.
     journal: tuple[tuple[entries.Position, bytes], ...] = ()
-    # the position of `cib` itself; the lowest possible if unknown
+    # the lowest possible position if unknown
     base: entries.Position = entries.Position(0, 0)
     dirty: bool = False  # the stored configuration has changes that were never committed
-    forked: str = ""  # the name under which it is kept if it has diverged from the cluster's; otherwise ""
+    forked: str = ""  # set if the stored configuration has diverged from the cluster's; otherwise ""
     promises: bytes = b""  # the nodes' promises to self-fence, as stored by `SavePromiseTable`
 
 
@@ -85,7 +84,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
 
     key: int
     error: str = ""  # why it failed, such as a full disk; this node must then not acknowledge
-    shortage: str = ""  # a message while the disk has only the space that is reserved for such writes
+    shortage: str = ""  # set while the disk has only the space that is reserved for such writes
 
 
 class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
@@ -295,7 +294,8 @@ class Situation(msgspec.Struct, frozen=True, kw_only=True):
     # (lost node, ms): how long this partition waits for that node's promise to expire
     lapses: tuple[tuple[str, int], ...] = ()
     lapsed_at: tuple[tuple[str, int], ...] = ()  # (lost node, BOOTTIME ns) at which that wait ends
-    # Lost nodes that do not count as stopped although fencing is disabled, because no wait proves it.
+    # Lost nodes that do not count as stopped although fencing is disabled, because no self-fencing wait proves that
+    # they have stopped.
     unproven: tuple[str, ...] = ()
     # In a cluster whose nodes self-fence: the lost nodes that count as stopped merely because `stonith-enabled=false`.
     # Other lost nodes do not. None in other clusters.
@@ -341,8 +341,8 @@ class LeaveGranted(msgspec.Struct, frozen=True):
 
 
 class Drained(msgspec.Struct, frozen=True):
-    """The internal queue is empty and the situation is stable. Parts of the manager now do the work that they start
-    themselves.
+    """The internal queue is empty and the situation is stable. The manager's parts can now begin work on their own
+    initiative.
     """
 
 

@@ -72,7 +72,8 @@ def _service_mains(
     ]
     if certain_mains or has_main_exited:
         return certain_mains
-    # The agent has lost track of the service, or has not waited for its exit.
+    # No process is certain, and none has exited: the agent has lost track of the service, or has not waited for its
+    # exit.
     likely_mains = [main for main in mains if (main in named_mains or main.has_own_pid_file) and not _is_shared(main)]
     return likely_mains or [main for main in mains if not (main.has_pid_file or _is_shared(main))]
 

@@ -93,7 +93,7 @@ class LockContext(msgspec.Struct, frozen=True, kw_only=True):
 
     now: int
     last_token: int  # the highest token ever issued
-    settled_at: int  # the end of the wait after a restart; no new lease is granted before then
+    settled_at: int  # no new lease is granted before then
     is_in_doubt: bool = False  # the recorded state may be outdated
 
 

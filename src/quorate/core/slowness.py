@@ -45,7 +45,7 @@ class WaitCause(msgspec.Struct, frozen=True):
         return cls(code, (code, subject or str(process.pid)), message)
 
     def as_cause_of(self, other: WaitCause | None) -> WaitCause:
-        """Return this cause, worded as the reason for the wait `other`."""
+        """Return this cause, worded as the reason for another wait that depends on it."""
         return (
             self
             if other is None
@@ -61,12 +61,11 @@ class WaitCause(msgspec.Struct, frozen=True):
         )
 
 
-# Follow the operation's processes from the main process to the one whose wait explains the others, and find what it
-# waits for.
-# A shell waits for its child, a reader for the writer of its pipe, and a client for its server. The last process of
-# that chain is checked against the rules here and those for storage and network. Only a wait that lasted for the whole
-# sampling window counts, and no cause is reported if the processes wait for different things. Source: `man 5 proc`, and
-# experiments with each cause.
+# The functions below follow the chain of waiting processes from the operation's main process. A shell waits for its
+# child, a reader for the writer of its pipe, and a client for its server. The last process of the chain is checked
+# against the rules here and those for storage and network.
+# Only a wait that lasted for the whole sampling window counts. No cause is reported if the processes wait for different
+# things. Source: `man 5 proc`, and experiments with each cause.
 
 BUSY_PERCENT = 70  # CPU time as a percentage of the window.
 _CHAIN_DEPTH_MAX = 50  # Each process is analyzed once, however many others wait for it.
@@ -80,12 +79,11 @@ def diagnose_wait(sample: WaitSample) -> WaitCause | None:
 
 
 def _without_idle_wait(process: ProcessSample) -> ProcessSample:
-    """Return the process without any wait that may belong to an idle thread, so that the explanation does not blame
-    that wait.
+    """Return the sample of a process, minus any wait that may belong to an idle thread.
 
     It is not known which thread of a server handles the request. The main thread may sleep forever, or wait for a
-    child, a terminal or a control connection, while a worker hangs. A wait for a disk, a file system or a lock is never
-    idle, and is kept.
+    child, a terminal or a control connection, while a worker hangs. The explanation must not blame such a wait. A wait
+    for a disk, a file system or a lock is never idle, and is kept.
     """
     is_server = process.part != "operation"
     if process.active_threads or (is_server and process.threads > 1):
@@ -363,6 +361,7 @@ def _file_system_cause(process: ProcessSample) -> WaitCause | None:
         return None
     if mount.type.startswith("fuse") and mount.type != "fuseblk" or mount.type in _NETWORK_FILE_SYSTEMS:
         is_waiting = mount.type in _NETWORK_FILE_SYSTEMS or _is_in_kernel_function(process, *_FUSE_WAITS)
+        # "server-of-files": a file server. "file-system": a FUSE daemon.
         code = "server-of-files" if mount.type in _NETWORK_FILE_SYSTEMS else "file-system"
         return (
             WaitCause.of(code, process, mount.point, point=mount.point, source=mount.source, type=mount.type)
@@ -438,13 +437,15 @@ def _open_socket_cause(process: ProcessSample, socket: Socket, servers: Sequence
     if socket.state == "closing":
         return None
     if socket.kind in ("icmp", "raw"):
-        return WaitCause.of("echo", process, socket.peer)
+        return WaitCause.of("echo", process, socket.peer)  # The process waits for the reply to a ping.
     if servers or socket.peer:
         peer: Said = _format_process(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
         if not peer:
             return None
         if socket.kind == "tcp" and socket.unsent and socket.retransmissions:
+            # The peer does not acknowledge the data.
             return WaitCause.of("not-confirmed", process, socket.peer, peer=peer)
+        # "takes-nothing": the peer is not reading.
         code = "takes-nothing" if process.call in _SEND_CALLS else "no-answer"
         return WaitCause.of(code, process, socket.peer, peer=peer)
     return None
@@ -464,10 +465,9 @@ def _format_peers(sockets: Sequence[Socket]) -> str:
     return ", ".join(dict.fromkeys(socket.peer for socket in sockets))
 
 
-# Decide whether a service is merely slow: it still answers its clients, and its monitor waited for something that is
-# not a service failure.
-# Stalled storage is a failure even if the service keeps answering from memory, because another node could serve and
-# this one cannot.
+# A service is merely slow if it still answers its clients, and its monitor waited for something that is not a service
+# failure. Stalled storage is a failure even if the service keeps answering from memory, because another node could
+# serve and this one cannot.
 
 ANSWERED_MS = 5_000  # The service must have answered a client within this time.
 # With `on-slow=tell`, a monitor of a merely slow service is only reported.

@@ -50,7 +50,7 @@ class ContestResult(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of a contest for the partition that asks."""
 
     wins: bool | None  # None if the contest is still open.
-    at: int = 0  # The deadline of an open contest.
+    at: int = 0  # Set while the contest is open.
     why: Said = ""
 
 
@@ -208,17 +208,17 @@ class Witness:
         return orders
 
     def power_off_permission(self, requester: str, target: str, now: int, *, is_settled: bool) -> Permission:
-        """Return whether the node `requester` may have the target powered off. `is_settled` means that the witness is
-        past its start-up wait.
-        """
+        """Return whether the node `requester` may have the target powered off."""
         if target == requester:
             return Permission(is_allowed=False, why=say("witness.own-power"))
         if self.is_powered_off(target, now):
+            # Its power was cut already.
             return Permission(is_allowed=True, is_already_off=True, why=say("witness.cut-already", node=target))
         grant = self._grant
         if grant is not None and now < grant.until:
             if requester not in grant.partition.members:
                 return Permission(
+                    # The requester is outside the partition that has the grant.
                     is_allowed=False, why=say("witness.not-of-side", holder=grant.partition.holder, node=requester)
                 )
             return Permission(is_allowed=True, why=say("witness.by-holder", node=requester))
@@ -226,9 +226,11 @@ class Witness:
             return Permission(is_allowed=False, why=say("witness.just-started"))
         last_report = self._reports.get(requester)
         if last_report is None or now - last_report.at > self._silent_ns:
+            # The requester's partition is unknown.
             return Permission(is_allowed=False, why=say("witness.side-unknown", node=requester))
         members = last_report.state.members
         if target in members:
+            # The target is in the requester's own partition.
             return Permission(is_allowed=True, why=say("witness.of-its-side", node=requester, target=target))
         if 2 * len(set(members) & set(self.nodes)) > len(self.nodes):
             return Permission(is_allowed=True, why=say("witness.by-majority", node=requester))

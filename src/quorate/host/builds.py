@@ -41,9 +41,10 @@ runpy.run_module(sys.argv.pop(1), run_name="__main__", alter_sys=True)
 
 
 def pin_to_copy() -> str:
-    """Import quorate only from a copy of the installed build from now on, also in forks and in programs started by `python.module`.
+    """Make this process import quorate only from a copy of the installed build from now on.
 
-    If there can be no copy, the process continues on the installed files. Returns a warning for the log, or "".
+    This also applies to its forks, and to programs started by `python.module`. If no copy can be made, the process
+    continues on the installed files. Return a warning for the log, or "".
     """
     if _build.pinned_copy() is not None:
         return ""
@@ -62,7 +63,11 @@ def pin_to_copy() -> str:
 
 
 def _copies_directory(package_dir: Path) -> Path:
-    """Return the directory for copies. It lies in a site-packages on Python's path: whoever can write there can run code here already."""
+    """Return the directory for the copies.
+
+    It lies in a site-packages directory on Python's path. That adds no risk, because whoever can write there can
+    already run code in this process.
+    """
     if package_dir.parent.name in ("site-packages", "dist-packages"):
         return package_dir.parent / _build.COPIES
     site_packages = sysconfig.get_path("purelib")  # an editable installation, or PYTHONPATH
@@ -184,7 +189,9 @@ def _copy_tree(source: str, target: str) -> None:
 
 
 def _copy_owner(original: os.stat_result, path: str | Path) -> None:
-    """If root runs from a user's installation, let that user own the copy too, so that they can still delete the installation."""
+    """Give `path` the owner of the original, if root runs from another user's installation. That user can then still
+    delete the installation.
+    """
     if os.geteuid() == 0 != original.st_uid:
         os.chown(path, original.st_uid, original.st_gid, follow_symlinks=False)
 

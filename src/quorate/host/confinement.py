@@ -1,15 +1,15 @@
 """Lets a network-facing process enter its SELinux domain or AppArmor profile, by itself and irreversibly.
 
-Forked processes and separate programs do this the same way: after they have opened their sockets, and before they read
-from them. The supervisor (the node's parent process), the manager (which runs resources) and all agents therefore stay
-unconfined.
+A process confines itself after it has opened its sockets, and before it reads from them. This is the same for forked
+processes and separate programs. Because nothing is inherited from a parent, the supervisor (the node's parent process),
+the manager (which runs resources) and all agents stay unconfined.
 
 A forked child first enters the confinement as a trial, and tests everything that the process needs with the current
 settings. If anything is denied, the process stays unconfined and continues, so a policy never keeps a node from running
 (docs/decisions/0430-processes-confine-themselves.md).
 
-In this file, `module` is the Linux security module (SELinux or AppArmor), a `role` is the kind of process (such as
-"engine"), a `Need` is a path that the process must be able to use, and `Unconfined` is a reason to stay unconfined.
+A `role` is the kind of process (such as "engine"). A `Need` is a path that the process must be able to use, and
+`Unconfined` is a reason to stay unconfined.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def enter(role: str, needs: Iterable[Need]) -> str:
     if obstacle is None:
         return ""
     _record_reason(obstacle)
-    if obstacle.why not in ("need", "failed"):
+    if obstacle.why not in ("need", "failed"):  # "need": the policy denies a required path.
         return ""
     reason = f"the policy would deny it {obstacle.need.path}" if obstacle.need else obstacle.error
     return f"{module} does not confine this process: {reason}; `quorate confinement` shows what to do"
@@ -192,8 +192,8 @@ def _trial_in_child(module: str, role: str, needs: tuple[Need, ...]) -> Unconfin
 
 
 def _is_denied(need: Need, module: str) -> bool:
-    """Return whether this process is denied something that it needs. `module` is the security module that confines it,
-    or "" for none.
+    """Return whether this process is denied something that it needs. The security module is "" if the process is not
+    confined.
     """
     try:
         if need.descriptor is not None:

@@ -1,16 +1,24 @@
 """The Unix socket for clients of the manager (the node's main cluster daemon) and of `quorate remote`: access control,
-and limits on request sizes and slow readers.
+and limits on request sizes and slow readers. The framing is that of `model/messages/protocol`.
 
-Root, the user who runs the manager, and members of the group haclient may connect. Other users cannot; if the socket
-file's permissions were changed to let them, they get one reply that refuses them. The `user` field of a request is
-trusted only from root. The tool server (which runs command-line tools on behalf of their callers) sets it, and so does
-the peer RPC service for users of the web console. The framing is that of `model/messages/protocol`.
+Root, the user who runs the manager, and members of the group haclient may connect. If the socket file's permissions
+were changed to let other users in, they get one reply that refuses them.
 
-Bounds: 256 connections for root and 256 for other users. A connection with 64 unanswered requests is not read. One
-request may have 64 MiB. Partly received and unanswered requests may total 128 MiB for root and 64 MiB for other users.
-Unread replies may total 80 MiB per connection, and 256 MiB for all non-root connections. When a limit for non-root
-users is reached, the user with the largest share loses a connection, so that no user can lock out another. A client is
-disconnected if it reads nothing for 30 s, or leaves a request half sent for that long.
+The `user` field of a request names the user on whose behalf it is sent, and is trusted only from root. Two services set
+it: the tool server, which runs command-line tools for their callers, and the peer RPC service, for users of the web
+console.
+
+Limits:
+
+- Root may have 256 connections, and so may all other users together.
+- A connection with 64 unanswered requests is not read.
+- One request may have 64 MiB. Partly received and unanswered requests may total 128 MiB for root and 64 MiB for other
+  users.
+- Unread replies may total 80 MiB per connection, and 256 MiB for all non-root connections.
+- A client is disconnected if it reads nothing for 30 s, or leaves a request half sent for that long.
+
+When a limit for non-root users is reached, the user with the largest share loses a connection, so that no user can lock
+out another.
 """
 
 from __future__ import annotations
@@ -137,7 +145,8 @@ class CallerCache:
             callback(caller)
 
 
-_CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others  # root has the same number of its own
+# for all non-root users together; root has a separate limit of the same size
+_CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others
 _UNANSWERED_MAX = 64
 _ROOT_REQUEST_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
 _NON_ROOT_REQUEST_BYTES_MAX = protocol.FRAME_BYTES_MAX
@@ -200,7 +209,7 @@ class IpcServer:
         self._group = ClientGroupWatcher(path, group_id(CLIENT_GROUP))
         self._loop = asyncio.get_running_loop()
         self._callers = CallerCache(self._loop)
-        # timeouts of half-sent requests: `heard` updates one, `gone` removes it, `late` lists the expired ones
+        # timeouts of half-sent requests, by client number
         self._deadlines = Deadlines()
         self._request_budget: MemoryBudget[IpcClient] = MemoryBudget(
             _ROOT_REQUEST_BYTES_MAX, _NON_ROOT_REQUEST_BYTES_MAX

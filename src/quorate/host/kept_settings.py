@@ -1,12 +1,13 @@
 """Stores the cluster's agreed settings on this node, and computes the settings with which the node's processes start.
 
-The agreed settings (`Agreed`) are those that the cluster has committed. They determine nodes, votes, timeouts and
-arbiters (external tie-breakers), whatever quorate.toml says.
+The agreed settings are those that the cluster has committed. They determine nodes, votes, timeouts and arbiters
+(external tie-breakers), whatever quorate.toml says. There are two exceptions:
 
-Heartbeat links grant no permissions, so they come from quorate.toml if it has an address for every agreed node. A
-cluster that was moved to another network can thus form again. The choice of engine (the messaging layer: quorate's own
-or Corosync) also comes from quorate.toml, which the cluster rewrites when it changes the engine. It is therefore also
-possible to stop all nodes, edit the file, and start them with another engine.
+- Heartbeat links come from quorate.toml if it has an address for every agreed node. This is safe because links grant no
+  permissions, and it lets a cluster form again after a move to another network.
+- The choice of engine (the messaging layer: quorate's own or Corosync) comes from quorate.toml, which the cluster
+  rewrites when it changes the engine. It is therefore also possible to stop all nodes, edit the file, and start them
+  with another engine.
 """
 
 from __future__ import annotations

@@ -1,12 +1,13 @@
-"""Helpers for the ports that a node reserves, and the random ID of the web console's listening socket.
+"""Helpers that reserve a node's network ports, and that store the random ID of the web console's listening socket.
 
-The supervisor (the node's parent process) binds a node's TCP ports and holds them while its child processes are
-replaced or crash (`supervisor/listeners`). Otherwise any local user could take a port that is free for a moment. The
-console's socket has an ID that lasts only as long as the socket is bound. What a browser has sent to this socket
-without TLS is valid only for that long.
+Any local user could take a port that is free for a moment. The supervisor (the node's parent process) therefore binds
+the node's TCP ports, and holds them while its child processes are replaced or crash (`supervisor/listeners`).
 
-The heartbeat ports are reserved by a guard socket instead. The real sockets belong to the engine (the membership and
-messaging process), because a peer must notice at once when no process has them open.
+Heartbeat ports cannot be held that way, because a peer must notice at once when the engine (the membership and
+messaging process) no longer has them open. They are reserved by a guard socket, which receives nothing.
+
+The console's socket gets a new ID each time it is bound. Whatever a browser has sent to that socket without TLS is
+valid only as long as the ID is unchanged.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from pathlib import Path
 
 from quorate.base import atomic_file
 
-# the names of the listeners: the web console, metrics, answers to alerts, and the etcd API
+# the names of the listening sockets
 PAGES, METRICS, ANSWERS, ETCD = "pages", "metrics", "answers", "etcd"
 SOCKET_ID_FILE = "console-socket"  # the file in the run directory that holds the ID of the console's socket
 BACKLOG = 512
@@ -46,8 +47,8 @@ def bound(address: str, port: int) -> socket.socket:
 def open_guard_socket(address: str, port: int) -> socket.socket:
     """Return a guard socket, which reserves a UDP port for this user's programs.
 
-    They can bind the port too after calling `allow_port_sharing`, while other users find it taken. The guard receives
-    nothing, because it is connected to a port from which nothing is sent. Raises OSError.
+    Those programs can bind the port too after calling `allow_port_sharing`, while other users find it taken. The guard
+    receives nothing, because it is connected to a port from which nothing is sent. Raises OSError.
     """
     sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
     try:

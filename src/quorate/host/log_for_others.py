@@ -1,8 +1,8 @@
 """Passes the log file to a child process that has dropped root privileges and so cannot open it. After SIGHUP, the
 supervisor (the node's parent process) reopens the file and sends the descriptor.
 
-Both processes have a socket pair that was created before the fork. A restarted child receives the descriptors that its
-predecessor left unread, and uses the last one.
+The two processes share a socket pair that was created before the fork. A restarted child receives the descriptors that
+its predecessor left unread, and uses the last one.
 """
 
 from __future__ import annotations

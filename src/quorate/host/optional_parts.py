@@ -24,7 +24,9 @@ OnFault = Callable[[OptionalPart, str, list[str]], None]  # the part, its error,
 
 
 class Guard:
-    """Runs the code of one optional part until that raises an exception. Without `on_fault`, exceptions are not caught."""
+    """Runs the code of one optional part, and disables the part at its first exception. Without `on_fault`, exceptions
+    are not caught.
+    """
 
     def __init__(self, part: OptionalPart, on_fault: OnFault | None = None) -> None:
         self.part, self._on_fault = part, on_fault

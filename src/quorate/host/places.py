@@ -35,8 +35,8 @@ class PlaceError(Exception):
 class Places(msgspec.Struct, frozen=True, kw_only=True):
     """A node's run directory and state directory, and the paths in them."""
 
-    run: Path  # the run directory, for sockets and files that do not survive a reboot
-    state: Path  # the directory for persistent state
+    run: Path  # for sockets and files that do not survive a reboot
+    state: Path  # for persistent state
 
     @property
     def engine_socket(self) -> Path:
@@ -96,7 +96,7 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def view_counter(self) -> Path:
-        """The file in which the engine stores its view counter."""
+        """The file in which the engine stores the counter that numbers its views (membership lists)."""
         return self.state / "engine-counter"
 
 
@@ -151,8 +151,8 @@ def make_places(paths: Places) -> None:
 
 
 def _is_dedicated_directory(state_dir: Path) -> bool:
-    """Return whether the state directory holds no subdirectories of other software. `state_dir = "/data"` may name a
-    shared disk.
+    """Return whether the state directory holds no subdirectories of other software. A setting such as
+    `state_dir = "/data"` may name a disk that other software uses too.
 
     Raises OSError.
     """

@@ -23,8 +23,8 @@ from . import memory
 
 # Locking memory, so that a process keeps running while the disk hangs, even in code that runs for the first time.
 # Everything that is loaded is locked, whether it was used or not. The exception is the large cryptographic libraries,
-# of which a process uses only a small part. If it passes a `warm_up` function that exercises this part, only the pages
-# that the function touches are locked.
+# of which a process uses only a small part. A process can pass a `warm_up` function that exercises this part. Of those
+# libraries, only the pages that the function touches are then locked.
 
 
 _MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4  # man 2 mlock
@@ -45,8 +45,10 @@ def _lock_memory(warm_up: Callable[[], None] | None = None) -> list[str]:
 
 
 def _lock_used_pages(libc: ctypes.CDLL, warm_up: Callable[[], None]) -> bool:
-    """Lock pages when they are first touched, run `warm_up`, and lock all mapped files but the large libraries
-    completely. Return whether that worked.
+    """Lock the memory except the unused parts of the large libraries, and return whether that worked.
+
+    Pages are first set to be locked when they are touched. Then `warm_up` runs, and finally all other mapped files are
+    locked completely.
     """
     libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
     libc.mlock.argtypes = (ctypes.c_void_p, ctypes.c_size_t)
@@ -106,8 +108,8 @@ def become_realtime(priority: int = PRIORITY, warm_up: Callable[[], None] | None
 
 
 def raise_priority() -> list[str]:
-    """Give this thread priority over ordinary programs. What it starts has normal priority again. Return a message if
-    that was refused.
+    """Give this thread priority over ordinary programs. Threads and processes that it starts have normal priority
+    again. Return a message if that was refused.
     """
     try:
         os.sched_setscheduler(0, os.SCHED_OTHER | _SCHED_RESET_ON_FORK, os.sched_param(0))

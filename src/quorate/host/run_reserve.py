@@ -1,7 +1,8 @@
 """Spare files in the run directory, for when its file system has no space or no inodes left.
 
 Whatever fills /run also takes every page that is freed. A spare file is therefore not deleted to make room, but
-overwritten and renamed. Spare files are deleted only for things that a rename cannot create, such as a socket.
+overwritten and renamed. Spare files are deleted only to make room for things that a rename cannot create, such as a
+socket.
 
 Every process of a node may use spare files. The manager (the node's main cluster daemon), or the daemon of a remote
 node, recreates them when there is room again.

@@ -41,7 +41,8 @@ class SecretError(SaidError):
 class SecretStore:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self._lock = threading.RLock()  # makes comparing versions and writing one atomic step
+        # makes comparing a version and writing the value a single atomic step
+        self._lock = threading.RLock()
 
     def get(self, resource: str, parameter: str) -> str:
         """Return a secret's value. Raises SecretError if it is missing or does not match its digest."""
@@ -130,7 +131,8 @@ class SecretStore:
     def _version(self, secret: Secret) -> int:
         """Return the version that is stored here, or -1.
 
-        A damaged value has no version: no other node learns of it, so none could supersede it.
+        A damaged value counts as having no version. Other nodes never learn of it, so they could not choose a higher
+        version to replace it.
         """
         path = self.directory / secret.resource / secret.parameter
         try:

@@ -1,10 +1,11 @@
 """Self-fencing: how a node takes itself down immediately, without consulting any other node.
 
 The configured command is tried first. If there is none, or it fails or hangs, a node that is a PID namespace terminates
-that namespace, and any other node uses the kernel's immediate reboot (sysrq `b`). The reboot is also used for `off`: to
-power off, the kernel first flushes every disk and stops the watchdogs (Linux: kernel/reboot.c), and with a slow disk
-the services would keep writing meanwhile. Logging may hang on the same disk, so it is waited for only briefly
-(`at_once`).
+that namespace. Any other node uses the kernel's immediate reboot (sysrq `b`).
+
+The reboot is used even for the action `off`. To power off, the kernel first flushes every disk and stops the watchdogs
+(Linux: kernel/reboot.c), and with a slow disk the services would keep writing meanwhile. Logging may hang on the same
+disk, so it is waited for only briefly.
 
 If no method works, the caller continues: the supervisor (the node's parent process) kills everything, and the watchdog,
 if there is one, is no longer fed.

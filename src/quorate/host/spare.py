@@ -1,7 +1,7 @@
 """Support for spare processes, which are started before they are needed.
 
-A spare loads everything that it uses, shows that it is ready, and waits for a signal to begin. So the process that it
-replaces is missing only briefly, however slowly the machine loads programs.
+A spare loads everything that it uses, shows that it is ready, and waits for a signal to begin. It can therefore replace
+a process almost at once, however slowly the machine loads programs.
 """
 
 from __future__ import annotations

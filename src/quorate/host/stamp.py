@@ -95,10 +95,10 @@ def watchdog_stamp_of(run_dir: Path) -> Path:
 
 
 # The rest of this file keeps a busy manager from being taken for a hung one. A large configuration change takes a
-# second of CPU time, and on a busy machine that second can last a minute. The kernel counts the CPU time of this
-# process and interrupts it after every `_PROFILE_INTERVAL_S` of it. If the main thread has run in that time, the signal
-# handler reports that the process is alive. It does so until one iteration of the event loop has used `max_cpu_ns` of
-# CPU time; after that the process counts as hung.
+# second of CPU time, which can last a minute on a busy machine. So the kernel sends a signal whenever this process has
+# used another `_PROFILE_INTERVAL_S` of CPU time. If the main thread has run since the last signal, the handler reports
+# that the process is alive. The reports stop once a single iteration of the event loop has used `max_cpu_ns` of CPU
+# time, and the process then counts as hung.
 
 
 _PROFILE_INTERVAL_S = 0.05

@@ -1,10 +1,10 @@
 """The format version of a node's state directory.
 
-A release that does not know the version reports an error and changes nothing. Errors are raised as `PlaceError`, which
-means that a file or directory of the node cannot be used.
+A release of quorate that does not know the version reports an error and changes nothing. Errors are raised as
+`PlaceError`, which means that a file or directory of the node cannot be used.
 
-A node can promise the other nodes that it will self-fence within a given time, and they rely on that. The node is
-"bound" while it has made a promise that earlier releases would not keep. Only then is the newest version written, so
+A node can promise the other nodes that it will self-fence within a given time, and they rely on that. Earlier releases
+would not keep some of these promises. The newest version is written only while the node has made such a promise, so
 that those releases refuse to start.
 """
 
@@ -16,7 +16,7 @@ from quorate.base import atomic_file
 from quorate.host.places import PlaceError
 
 FORMAT = 3  # docs/upgrade.md lists the versions.
-UNBOUND_FORMAT = 2  # Written while the node is not bound.
+UNBOUND_FORMAT = 2  # Written while the node has made no promise that earlier releases would break.
 FILE_NAME = "format"
 _BYTES_MAX = 32
 

@@ -78,8 +78,8 @@ def _copy(descriptor: int, source: str, target: str, depth: int, *, with_files: 
 def _set_owner(target: str, source: str, status: os.stat_result) -> None:
     """Give the copy the owner of its source.
 
-    In a user namespace the host's users appear as nobody, so there only the owners passed in through `own_root.OWNERS`
-    are used.
+    In a user namespace, all of the host's users appear as nobody. The real owners of directories are then taken from
+    the environment variable `own_root.OWNERS`.
     """
     if own_root.OWNERS not in os.environ:
         if os.geteuid() == 0:

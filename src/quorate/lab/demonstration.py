@@ -4,10 +4,8 @@ Terms:
 - lab (`Laboratory`): the nodes, which are Linux namespaces on this machine.
 - switch: the lab's emulated fence device. Each node is one of its plugs.
 - stack: the object that installs and controls the cluster software in the nodes.
-- observer: a process in each node that records the periods (`Holding`) in which the node holds the virtual IP
-  (`FLOATING`).
+- observer: a process in each node that records the periods in which the node holds the virtual IP.
 - client: an HTTP client outside the nodes, which measures the outage.
-- step (`StoryStep`): one line of the printed timeline.
 
 The demo prints what happens. On success it ends with `outage: N.NN s (...)` and exit code 0; otherwise with the error
 and exit code 1.
@@ -213,8 +211,6 @@ def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
 def judge(lab: Laboratory, victim: str, struck: int) -> None:
     """Raise DemoError unless the victim was fenced before its address failed over, and no two nodes held the address at
     once.
-
-    `struck` is the time of the power cut.
     """
     confirmation_times = [
         event["t"]
@@ -302,7 +298,7 @@ def show(engine: str, keep: bool, console: bool = False) -> int:
         if console:
             text, mode = plan.files[SETTINGS]
             plan.files[SETTINGS] = f'{text}[console]\nlisten = "127.0.0.1:{CONSOLE_PORT}"\n', mode
-        if keep and NAME in left_up():  # `left_up` returns the names of the labs that were left running.
+        if keep and NAME in left_up():
             Laboratory.named(NAME).close()  # Left over from an earlier demonstration.
         lab = Laboratory(plan, detached=keep, name=NAME if keep else None)
         summary = strike(stack, lab, bring_up(stack, lab))
@@ -310,7 +306,6 @@ def show(engine: str, keep: bool, console: bool = False) -> int:
         if lab is not None:
             explain_failure(stack, lab)
         if lab is not None and keep:
-            # `typed` returns how the user must type the command `quorate`.
             say(f"The cluster is left up. End it with: {typed()} lab down --name {NAME}")
         say(f"demo failed: {error}")
         return 1

@@ -207,7 +207,6 @@ class Keeper:
             self.machines[node] = Machine(plan, node, directory, devices, self.on_node_ended)
         if plan.direct:
             first, second = self.machines.values()  # Direct cables imply exactly two nodes.
-            # `faces` is the machine at the other end of the direct cables.
             first.faces, second.faces = second, first
         self.switch = PowerSwitch(self.machines, plan.switch_delay_s, plan.boot_s, self.log)
         self.client: IsolatedProcess | None = None  # The external HTTP client, while it runs.

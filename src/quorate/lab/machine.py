@@ -48,7 +48,10 @@ async def ip(*commands: str, may_be_gone: bool = False) -> None:
 
 
 class IsolatedProcess:
-    """A process in its own namespaces that follows the startup protocol of `node_init`: child, built, go, ready."""
+    """A process in its own namespaces that follows the startup protocol of `node_init`.
+
+    The process prints "child PID" and "built PID", waits to read "go", and then prints "ready".
+    """
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self.process = process

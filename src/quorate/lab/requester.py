@@ -51,6 +51,7 @@ def is_whole(head: bytes, body: bytes) -> bool:
 
 
 class Requester:
+    """Starts an HTTP request every `every_ns`, and appends each outcome to the file at `path`."""
     def __init__(self, path: str, address: tuple[str, int], url: str, every_ns: int) -> None:
         self._file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
         self._address = address

@@ -38,7 +38,11 @@ class Need(msgspec.Struct, frozen=True):
 
 
 class Unconfined(msgspec.Struct, frozen=True):
-    """Why a process is not confined."""
+    """Why a process is not confined.
+
+    "off": `OFF_FILE` exists. "container": it runs in a container. "not-loaded": the policy is not loaded. "need": the
+    policy would deny an access that the process needs. "failed": entering the confinement failed.
+    """
 
     why: Literal["off", "container", "not-loaded", "need", "failed"]
     need: Need | None = None  # The access that the policy would deny.

@@ -48,9 +48,9 @@ class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
     """The progress of a replica. Positions compare lexicographically. When partitions merge, the replica with the
     greatest position supplies the configuration.
 
-    An epoch does not count merely because a minority has promised it. Nodes without a majority may go on changing the
-    configuration, but their epochs stay below the next multiple of `MAJORITY_STEP`. So the next majority's lineage is
-    greater than theirs, even if it forms without them.
+    An epoch does not become the lineage merely because a minority has promised it. Nodes without a majority may go on
+    changing the configuration, but their epochs stay below the next multiple of `MAJORITY_STEP`. So the next majority's
+    lineage is greater than theirs, even if it forms without them.
     """
 
     # The highest epoch for which one of two things holds. Either its starting state is known to be durable on a
@@ -81,14 +81,15 @@ ORDERS_END = 7  # A fencing that is in flight when its target boots runs to comp
 # If a resource's agent has done nothing but fail on a node since its boot, the resource is not assumed to run there.
 UNSEEN_FAILURES = 7
 MEASURED_FENCINGS = 7  # The state records how long a fence device took.
-# For such an agent, the history records how often it was retried, and when by the DC's clock.
+# For an agent that has only failed since boot, the history records how often it was retried, and when by the DC's
+# clock.
 COUNTED_QUESTIONS = 8
 # The state records, with its message code, why an action failed and why a node is or is not fenced.
 LOCALIZED_REASONS = 8
 # A probe that began before a migration to its node does not show whether the resource has arrived.
 OUTDATED_PROBES = 8
-# When two partitions may both fence, the leader keys that programs hold in a node's key-value store (as Patroni does)
-# count like services in deciding which fences first.
+# Programs such as Patroni hold leader keys in the key-value store. When two partitions may both fence, those keys count
+# like services in deciding which partition fences first.
 WON_KEYS = 8
 # For drills (planned failover tests), the peer RPC service answers whether its node could start a service.
 DRILLS = 8
@@ -199,12 +200,12 @@ class Ack(msgspec.Struct, frozen=True, kw_only=True, tag="ack"):
 
 
 class Proceed(msgspec.Struct, frozen=True, kw_only=True, tag="proceed"):
-    """The deadline for Hello messages has passed. The view starts without those members in `without` that have not sent
-    one by now.
+    """The deadline for `Hello` messages has passed. The view starts without the members in `without`, except those
+    whose `Hello` has arrived by now.
     """
 
     view: ViewId
-    without: tuple[int, ...]  # Node IDs.
+    without: tuple[int, ...]
 
 
 class Part(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
@@ -262,8 +263,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
         """Return whether replaying the request without the status, which is not stored on disk, gives the same
         configuration.
 
-        The journal holds such requests. The others are patch sets, which name a version; XPaths, which may test the
-        status; and whole documents, which contain a status.
+        The journal holds such requests. Three kinds are not replayable: patch sets, which name a version; XPaths, which
+        may test the status; and whole documents, which contain a status.
         """
         replaces_whole_cib = self.kind == "replace" and self.section in (None, "all", "cib")
         return self.kind != "patch" and self.xpath is None and not replaces_whole_cib
@@ -396,7 +397,7 @@ class HistoryCleared(msgspec.Struct, frozen=True, kw_only=True, tag="clear"):
     operation: str | None = None
     interval_ms: int | None = None
     failures_only: bool = False
-    failcounts: bool = True  # Clear the fail counts.
+    failcounts: bool = True
     history: bool = True  # Clear the operation history.
     # Clear the finished entries of the fencing history instead (stonith_admin --history --cleanup).
     fences: bool = False
@@ -533,8 +534,7 @@ class LineageOpened(msgspec.Struct, frozen=True, kw_only=True, tag="lineage"):
 
 
 class TakeoverWord(msgspec.Struct, frozen=True, kw_only=True, tag="word"):
-    """An operator's decision (`word`) about the failover of a lost node's services, made once for this boot of the
-    node.
+    """An operator's decision about the failover of a lost node's services, made once for this boot of the node.
 
     It allows the failover now, or forbids it, regardless of any delays or operators that were being waited for.
     """
@@ -582,7 +582,7 @@ class ShutdownDone(msgspec.Struct, frozen=True, kw_only=True, tag="left"):
 class IdleAsked(msgspec.Struct, frozen=True, kw_only=True, tag="idle"):
     """A client waits until the cluster is idle. This entry changes nothing.
 
-    Only the DC knows when that is, and it then answers with a `Noted` for this request.
+    Only the DC knows when the cluster is idle, and it then answers with a `Noted` for this request.
     """
 
     request: str

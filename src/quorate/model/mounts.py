@@ -1,7 +1,9 @@
 """Parse the kernel's list of disk-backed mounts, and detect file systems that an error has made read-only.
 
 A mount and its file system each have a read-only flag. There are three cases to tell apart:
-- An administrator's `mount -o remount,ro` sets both flags, and leaves other mounts of that file system unchanged.
+
+- An administrator's `mount -o remount,ro` sets the flags of that mount and of its file system. Other mounts of the file
+  system keep their own flags.
 - After a disk error, only the file system is read-only, and the mounts still say `rw`.
 - A mount may be read-only for a reason of its own, as that of a snapshot is. It is then called *independently*
   read-only.
@@ -110,9 +112,11 @@ def _independently_read_only_ids(lines: Iterable[_MountinfoLine], previous: Mapp
 def _has_failed(mounts: Sequence[_MountinfoLine], independent_ids: Container[str]) -> bool:
     """Return whether an error has broken a file system, or made it read-only.
 
-    `mounts` are all mounts of one file system. `independent_ids` are those that are read-only for a reason of their
-    own; in the first sample none is known. A subdirectory that is mounted read-only beside the whole file system, as
-    for a container, is never taken as a sign that an administrator made the file system read-only.
+    `mounts` are all mounts of one file system. If the file system is read-only while one of its mounts is writable, the
+    cause is an error, unless another mount shows that an administrator remounted it read-only.
+
+    Two kinds of read-only mounts do not show that. One is in `independent_ids`: it is read-only for a reason of its own
+    (in the first sample none is known). The other is a subdirectory of a writable mount, as for a container.
     """
     if any(not _ERROR_OPTIONS.isdisjoint(mount.super_options) for mount in mounts):
         return True

@@ -1,14 +1,12 @@
 """A node's self-fencing promise, and the data that the node's processes share in order to keep it.
 
-Terms:
-- engine: the membership layer, which exchanges heartbeats with the other nodes.
-- manager: quorate's main daemon.
-- view: the current membership.
-- arbiter: a third party, such as a quorum device. It gives its votes to a node in the form of a *grant*.
-- renewal: an answer from a majority of the votes, which come from the nodes of the view or from an arbiter.
-- promise: a node's guarantee that it runs no service a stated time after its last renewal. The other nodes wait for
-  that time before they fail its services over.
-- feeder: the process that feeds the watchdog and enforces the promise.
+A node is *renewed* whenever a majority of the votes answers it. Its *promise* is the guarantee that it runs no service
+a stated time after its last renewal. The other nodes wait for that time before they fail its services over. The votes
+come from the nodes of the current membership (the *view*), or from an *arbiter*: a third party, such as a quorum
+device, that *grants* its votes to one node.
+
+The *engine* exchanges heartbeats with the other nodes. The *manager* is quorate's main daemon. The *feeder* feeds the
+watchdog and enforces the promise.
 
 Source: docs/decisions/0500-self-fencing-promises.md.
 """
@@ -57,7 +55,7 @@ class Promise(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-NOTHING = Promise()  # the absence of a promise
+NOTHING = Promise()
 
 
 def strongest(first: Promise, second: Promise) -> Promise:
@@ -108,8 +106,8 @@ class PromiseRecord(msgspec.Struct, frozen=True, kw_only=True):
     """The last known promise of one node."""
 
     promise: Promise
-    # The version consists of the epoch (the number of the view), the index in that view's log, and 1 if the promise is
-    # assumed. The highest version is the latest.
+    # The highest version is the latest. Its parts are the number of the view, the index in that view's log, and
+    # `is_assumed` as 0 or 1.
     version: tuple[int, int, int] = (
         0,
         0,
@@ -133,7 +131,7 @@ class VoteRule(msgspec.Struct, frozen=True, kw_only=True):
 
     votes: tuple[tuple[int, int], ...]  # node id and votes
     needed: int
-    tie_breaker: int = 0  # the id of the node with which half of the nodes' votes are enough
+    tie_breaker: int = 0  # exactly half of the nodes' votes are enough if they include this node's
     # This many node votes are also enough, because they leave the other nodes without quorum. 0 disables this.
     blocking: int = 0
     # For each grant: when the arbiter was asked (BOOTTIME ns), its votes, and the id of the node that asked.
@@ -154,8 +152,9 @@ class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
     # when the node was found running services that the cluster did not start under this promise; 0: none were found
     found_at: int = 0
     rules: tuple[VoteRule, ...] = ()  # There are two rules while the settings change.
-    view: ViewId | None = None  # the manager's view, if the engine reports its own in `Renewals`
-    # as in `Renewals`, if the manager receives the answers itself (Corosync)
+    # the manager's view; set if the engine receives the answers and reports them in `Renewals`
+    view: ViewId | None = None
+    # The answers of the peers, as in `Renewals`. Set if the manager receives them itself, as it does with Corosync.
     peers: tuple[tuple[int, int], ...] = ()
     manager_pid: int = 0  # Filled in by the host-side code that sends these terms.
 

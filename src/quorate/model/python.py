@@ -27,7 +27,7 @@ def interpreter_options() -> str:
 def without_python_variables(environment: Mapping[str, str]) -> dict[str, str]:
     """Return the environment without PYTHONPATH, PYTHONSTARTUP and so on.
 
-    This is for third-party programs, which may be written in Python and start it without these options.
+    Use it to start third-party programs. They may be written in Python, and their interpreter may run without `-E`.
     """
     return {name: value for name, value in environment.items() if not name.startswith("PYTHON")}
 

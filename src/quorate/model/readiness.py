@@ -32,11 +32,10 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
 
     services: tuple[str, ...]
     salt: bytes  # random, used only for the digests of this request
-    # The (kind, name) of facts that another node found and this one did not. If there are any, only those are reported.
-    # Further facts to look up, by service: the (kind, name) of facts that another node found and this one did not. If
-    # there are any, only those are reported.
+    # Set in a follow-up request: for each service, the (kind, name) of facts that another node found and this one did
+    # not. The node then reports only those facts.
     also: dict[str, tuple[tuple[str, str], ...]] = {}
-    with_agents: bool = True  # also run the agents' own checks
+    with_agents: bool = True
 
 
 class PrimitiveReport(msgspec.Struct, frozen=True, kw_only=True):

@@ -167,7 +167,7 @@ class Diagnostic(msgspec.Struct, frozen=True, kw_only=True):
     """A problem with a document, a value or a change."""
 
     code: str  # stable, because tests and scripts match it
-    what: Said  # what is wrong
+    what: Said
     severity: Severity = Severity.ERROR
     place: Location = NO_LOCATION
     remedy: Said = ""  # what to do about it; continues the sentence that `what` begins

@@ -23,8 +23,8 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS
 
 MARK = "lrm://"  # stands in the CIB in place of a secret value
-ALTERED = "secrets.altered"  # message code: the value on a node differs from the one that was set
-SUPERSEDED = "secrets.superseded"  # message code: a node has not accepted a change
+ALTERED = "secrets.altered"  # the value on a node differs from the one that was set
+SUPERSEDED = "secrets.superseded"  # a node has not accepted a change
 VALUE_BYTES_MAX = 16 * 1024
 SECRETS_MAX = 10_000
 _NAME = lazy_pattern(r"[A-Za-z0-9_][A-Za-z0-9_.:@+-]{0,127}")
@@ -32,8 +32,8 @@ _NAME = lazy_pattern(r"[A-Za-z0-9_][A-Za-z0-9_.:@+-]{0,127}")
 
 MASKED = "******"  # shown in place of a hidden value
 
-# Agents seldom mark these parameters as private. The patterns also match some names of files and public keys, but
-# hiding those is harmless.
+# Patterns for the names of secret parameters, because agents seldom mark such parameters as private. The patterns also
+# match some names of files and public keys, but hiding those is harmless.
 SECRET_NAMES = (
     "*passw*", "*pass[ _.-]phrase*", "*passphrase*", "*secret*", "*token*", "*credential*", "*authorization",
     *(f"*{prefix}key*" for prefix in ("api", "auth", "access", "priv", "private", "ssh", "shared", "encryption")),
@@ -107,12 +107,13 @@ class Secret(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def next_version(known_versions: Iterable[int], wall_ns: int) -> int:
-    """Return the version of a change that follows the `known_versions` of a secret, whatever the clock says.
+    """Return a version for a change to a secret. It is higher than all `known_versions`, even if the clock is wrong.
 
-    This is a hybrid logical clock. The wall time is only a floor: it orders changes that could not know of each other,
-    and earlier releases use it as the version. The step is at least a second, because a version is stored as a file's
-    time, which some file systems round. The clock's fraction of a second keeps two simultaneous changes from getting
-    the same version.
+    This is a hybrid logical clock. The wall time is only a lower bound: it orders changes that were made independently,
+    and earlier releases use it as the version.
+
+    Versions differ by at least a second, because a version is stored as a file's timestamp, which some file systems
+    round. The clock's fraction of a second is added so that two simultaneous changes get different versions.
     """
     return max([wall_ns, *(version + SECOND + wall_ns % SECOND for version in known_versions)])
 

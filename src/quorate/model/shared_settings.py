@@ -16,12 +16,12 @@ class SharedKey(msgspec.Struct, frozen=True, kw_only=True):
     """The declaration of a shared setting. The field itself gives the name, the default and the type: int, bool or str."""
 
     text: str  # for the reference page
-    # The version of the replicated log's rules (see `entries`) that introduced this setting. The setting keeps its
-    # default until all members support that version.
+    # The version of the replicated log's rules (see `model.entries`) that introduced this setting. The setting keeps
+    # its default until all members support that version.
     rules: int
     minimum: int | None = None
     maximum: int | None = None
-    values: tuple[Any, ...] = ()  # if not empty, only these values are allowed
+    values: tuple[Any, ...] = ()  # empty: any value is allowed
     # Computes the value that applies while some nodes may still use the former one.
     during_change: Callable[[Any, Any], Any] = lambda new, former: new
 

@@ -91,7 +91,7 @@ class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The progress of one node in a run."""
 
     node: str
-    packages: int = 0  # how many packages it installs
+    packages: int = 0
     has_work: bool = True  # it has something to install, or must reboot
     trials: tuple[str, ...] = ()  # services that are moved to it after its update, to try them there first
     is_tried: bool = False  # those services now prefer this node

@@ -41,7 +41,7 @@ class Zone(msgspec.Struct, frozen=True):
         return _offset(self.data, moment) if self.data else 0
 
     def moment(self, local: int) -> int:
-        """Convert `local`, which is seconds since 1970 in local time, to a moment.
+        """Convert a local time, given as seconds since 1970, to wall-clock seconds (Unix time).
 
         If that local time occurs twice, return the first occurrence. If the clock skips it, return the moment of the
         jump.
@@ -87,7 +87,8 @@ class LocalTime(int):
     """
 
     zone: Zone
-    clock: Zone  # the zone of this moment itself, which differs if a user wrote it with another zone
+    # the zone in which this moment is expressed; it differs from `zone` if a user wrote the moment with another zone
+    clock: Zone
 
     def __new__(cls, seconds: float, zone: Zone = UTC, clock: Zone | None = None) -> LocalTime:
         instance = super().__new__(cls, seconds)

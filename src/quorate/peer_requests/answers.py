@@ -1,9 +1,9 @@
-"""Forwards operators' answers to alerts, as signed tokens, from the network-facing receiver process to the manager
-(quorate's main daemon).
+"""The socket through which operators' answers to alerts reach the manager (quorate's main daemon).
 
-This runs in the peer RPC service, because the receiver has no privileges of its own. This module decides nothing: it
-forwards only the token, whatever else the receiver sends, and the manager does what the cluster has signed. Each
-connection carries one request and one reply, as frames (`frames`).
+An answer is a signed token. A network-facing process, the receiver, accepts it. The receiver has no privileges, so it
+passes the token to this socket, which the peer RPC service serves. This module decides nothing. It forwards the token
+and drops whatever else the receiver sends, and the manager does only what the cluster has signed. Each connection
+carries one request and one reply, as frames (`frames`).
 """
 
 from __future__ import annotations

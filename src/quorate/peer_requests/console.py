@@ -1,10 +1,10 @@
 """Maintains the files that the web console needs: a TLS certificate that is renewed automatically, and the credential
-registry (`Book`: API tokens, session revocations and a signing key).
+registry (API tokens, session revocations and a signing key).
 
 The console has no root privileges. It reads the certificate from `RUN_DIR/console`, a directory that belongs to root
-and the console's group. The registry, with which the `visitors` package authenticates users, is there too but is
-readable only by root. The key of the cluster's certificate authority stays in the secret store. The node's certificate
-survives a reboot, so that browsers recognize it.
+and the console's group. The registry is in the same directory, but only root can read it: the `visitors` package uses
+it to authenticate users. The key of the cluster's certificate authority stays in the secret store. The node's
+certificate survives a reboot, so that browsers recognize it.
 """
 
 from __future__ import annotations
@@ -133,8 +133,9 @@ class ConsoleFiles:
         return key_pair.certificate + key_pair.key
 
     def _write_if_changed(self, name: str, text: str, mode: int = 0o640) -> None:
-        """Write a file unless it is already correct. It gets the directory's group, which the console sets to its own
-        when it starts.
+        """Write a file unless it is already correct.
+
+        The file gets the group of its directory. The console assigns its own group to that directory when it starts.
         """
         path = self._paths.console / name
         group = self._paths.console.stat().st_gid

@@ -1,7 +1,7 @@
 """Checks whether this node could start certain services, for `quorate drill` (a failover rehearsal).
 
-It assembles the parameters and environment that the agents would get, and runs the checks in a separate program. A
-`Look` describes to that program what to inspect, and a `Candidate` is one primitive in it.
+It assembles the parameters and environment that each primitive's agent would get. It then passes them to a separate
+program, which runs the checks.
 """
 
 from __future__ import annotations
@@ -179,8 +179,8 @@ def _mount_points(working_set: WorkingSet, node_name: str) -> dict[str, bool]:
 def _node_identifiers(settings: Settings, cib: str) -> tuple[str, ...]:
     """Return the names and addresses that identify this node.
 
-    Addresses that occur in the CIB are omitted, because they may move. Names are kept even so: they occur there for
-    other reasons, such as the host list of a fence device.
+    An address that occurs in the CIB is omitted, because it may move to another node. A name is kept even if it occurs
+    in the CIB, because names are there for other reasons, such as the host list of a fence device.
     """
     host = socket.gethostname()
     names = [settings.node, host, host.partition(".")[0], socket.getfqdn() if "." in host else ""]
@@ -199,7 +199,7 @@ def _node_identifiers(settings: Settings, cib: str) -> tuple[str, ...]:
 
 def _run_check(plan: Look) -> Readiness:
     """Run the checking program and return its result. Raises CommandFailed."""
-    # The lowest best-effort I/O priority.
+    # A command prefix for the lowest best-effort I/O priority.
     last = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []
     argv = [*last, *python.module("quorate.host.readiness.look")]
     try:
@@ -215,5 +215,6 @@ def _run_check(plan: Look) -> Readiness:
     try:
         return decode_readiness(result.data)
     except msgspec.MsgspecError:
+        # the last line of its error output
         last = result.errors.strip().splitlines()[-1:] or ["it exited without an answer"]
         raise CommandFailed(Exit.ERROR, f"the readiness check on {plan.node} failed: {last[0]}") from None

@@ -193,8 +193,8 @@ class PeerRpcService:
         if isinstance(event, group.View):
             self._open_requests.on_view(event.members)
             self._last_view_at = asyncio.get_running_loop().time()
-            # `together` are the members that come from this node's previous view. If others have joined, the lowest of
-            # these offers its secrets.
+            # `event.together` lists the members that come from this node's previous view. If other nodes have joined,
+            # the one with the lowest name in that list offers its secrets.
             if event.members != event.together and min(event.together) == self._group.node:
                 self._spawn(self._offer_secrets())
         else:

@@ -47,6 +47,7 @@ class Worker:
         except CommandFailed as failure:
             return peer_requests.NodeAnswer(problem=failure.message)
         if len(data) > peer_requests.ANSWER_BYTES_MAX:
+            # the answer exceeds the size limit
             return peer_requests.refusal_answer(say("errands.too-much", most=peer_requests.ANSWER_BYTES_MAX // 2**20))
         return peer_requests.NodeAnswer(data=data)
 
@@ -58,7 +59,7 @@ class Worker:
                 return self.store.get(work.resource, work.parameter)
             case peer_requests.AllSecrets():
                 return self.store.all_secrets()
-            case peer_requests.Collect():
+            case peer_requests.Collect():  # collect this node's material for a report
                 return collection.collect(str(self._config), work, execute)
             case peer_requests.Examine():
                 return gathering.examine_for_peer(self._config)
@@ -68,11 +69,12 @@ class Worker:
                 return remove_leaving_node(self._config, work.node, work.force)
             case Follow():  # rewrite quorate.toml to the agreed settings
                 return update_config_file(self._config, work.agreed)
+            # check whether this node could start the services, for `quorate drill` (a failover rehearsal)
             case CouldStart():
                 from .readiness import could_start  # Imported late, because it loads the scheduler.
 
                 return could_start(work, read_settings(self._config), self.store)
-            case KeepDrills():
+            case KeepDrills():  # store the results of failover rehearsals
                 drills.store_update(read_settings(self._config).state_dir, work.updates)
                 return True
             case TakeFork():  # fetch a saved configuration that diverged from the cluster's

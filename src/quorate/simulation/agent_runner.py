@@ -64,7 +64,7 @@ class SimulatedRunner:
     """The agents of one node. Their results and durations come from `SimulatedAgents`."""
 
     def __init__(self, node: AgentNode, cluster: AgentCluster) -> None:
-        self._node, self._around = node, cluster  # `_around` is the simulated cluster
+        self._node, self._around = node, cluster
         self._machine, self._name = node.machine, node.machine.name
 
     def run(self, effect: fx.RunAgent) -> None:
@@ -94,7 +94,6 @@ class SimulatedRunner:
             self._interrupt(action)
 
     def _begin(self, effect: fx.RunAgent) -> RunningAction:
-        # `run` identifies one run of the manager process
         now, run = self._around.world.now, self._node.manager_process.run
         action = RunningAction(
             key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=run

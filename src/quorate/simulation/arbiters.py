@@ -1,22 +1,16 @@
 """The simulator's models of arbiters (external tie-breakers that decide which partition may continue), with faults.
 
-Terms:
-- grant: a voting arbiter's votes, leased to one node (the holder) at a time.
-- token: the number of a grant. Each new grant has a higher one.
-- lineage, epoch: together the version of the asking node's configuration. A request with an older version than the
-  recorded one is refused as stale.
-- question, verdict: a request to an arbiter, and the result in its answer.
-- party: the arbiter at one location.
+A voting arbiter leases its votes to one node at a time. Such a lease is a *grant*, and each new grant has a higher
+number, its *token*. The arbiter durably records the holder, the token, the holder's configuration version (lineage and
+epoch), and the end of the lease by its own clock, which may run 1 % fast or slow. It refuses a request with an older
+configuration version as stale. The real kinds (lock service, disk and witness) differ in how they are reached, not in
+what they guarantee, so one model serves for all.
+
+A vetoing arbiter gives each node a separate verdict, which a fault can make wrong.
 
 Each location of an arbiter has its own model, so the old and the new location of a moved arbiter can vote for different
-partitions.
-
-A voting arbiter is a durable record: holder, token, epoch, lineage, and the end of the lease by its own clock, which
-may run 1 % fast or slow. The real kinds (lock service, disk and witness) differ in how they are reached, not in what
-they guarantee. A vetoing arbiter gives each node a separate verdict, which a fault can make wrong.
-
-Requests and replies take time. A slow arbiter still executes a request after the sender has timed out. A restarted one
-grants nothing until every lease that may be outstanding has expired.
+partitions. Requests and replies take time. A slow arbiter still executes a request after the sender has timed out. A
+restarted one grants nothing until every lease that may be outstanding has expired.
 """
 
 from __future__ import annotations
@@ -163,7 +157,7 @@ class Arbiters:
 
     def ask(self, node: str, question: Question, on_answer: AnswerCallback) -> None:
         assert question.party is not None
-        model = self.model_of(question.party)
+        model = self.model_of(question.party)  # `party` is the arbiter at one particular location
         world, timeout = self._world, model.arbiter.timeout_ms * MILLISECOND
         timeout_answer = ArbiterAnswer(
             arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail="no answer"

@@ -46,15 +46,16 @@ LINKS = ("net0", "net1")
 # The shortest and the longest time until a node boots after a fence device has switched it on.
 BOOT_NS = (4 * SECOND, 12 * SECOND)
 FENCE_DEVICE_ID = "power"  # The id of the fence device in the CIBs that the simulator generates.
-# The interval between two refusals of heartbeats. A kernel refuses a few packets in a burst, and then one per second.
+# The interval at which the kernel of a node without a listening engine tells its peers that their heartbeats were
+# refused. A real kernel refuses a few packets in a burst, and then one per second.
 REFUSAL_NS = 300 * MILLISECOND
 
 
 class FenceDevice(msgspec.Struct):
     """A fence device, which stays reachable in every network partition."""
 
-    fail_probability: float = 0.0  # The probability that it fails.
-    hang_probability: float = 0.0  # The probability that it hangs.
+    fail_probability: float = 0.0
+    hang_probability: float = 0.0
     lie_probability: float = 0.0  # The probability that it reports success and does nothing.
     always_lies: bool = False  # It always lies, like `fence_sbd` where no SBD daemon reads the disk.
     duration_range_ns: tuple[int, int] = (
@@ -98,7 +99,8 @@ class SimulatedCluster:
         ] = {}  # For machines that were renamed: the name on the fence device -> the current name.
         self.trace: Observer = Trace(world)
         self.observers: list[Observer] = []
-        # The manager's optional components into which a test has injected a fault. Only these may be disabled.
+        # The manager's optional components into which a test has injected a fault. It is a violation if the manager
+        # disables any other.
         self.broken_parts: set[str] = set()
         self._serial = 0
         self._answer_callbacks: dict[int, Callable[[protocol.Answer], None]] = {}
@@ -110,7 +112,7 @@ class SimulatedCluster:
             disk = self.add_node(node_settings).machine.disk
             if cib is not None:
                 disk.cib, disk.position = cib, Position(1, 0)
-                # The CIB belongs to epoch 1 of the replicated log. A lineage is comparable to a Raft term.
+                # The CIB belongs to epoch 1 of the replicated log. An epoch is comparable to a Raft term.
                 disk.promised = disk.lineage = 1
 
     def add_node(self, settings: ManagerConfiguration) -> SimulatedNode:
@@ -191,17 +193,19 @@ class SimulatedCluster:
         self.world.after(REFUSAL_NS, send_refusals)
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
-        """Run a fence agent on the node `by`, and call `done` with its exit code."""
+        """Run a fence agent on the requesting node, and pass its exit code to the callback."""
         device = self.devices.get(effect.device) or self.devices.setdefault(effect.device, FenceDevice())
         action = effect.action
         plug = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
         target = self.outlets.get(plug) or canonical_name(plug, self.all_nodes)  # The device ignores case.
         if action not in ("off", "reboot", "on"):
             is_off = action == "status" and target in self.all_nodes and not self.all_nodes[target].machine.is_on
+            # Exit code 2 of "status" means that the target is off.
             self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
             return
         self.notify(lambda observer: observer.on_fence_requested(by, effect, target))
         if self.chance(device.hang_probability):
+            # 124 is the exit code of a timeout.
             self.world.after(effect.timeout_ms * MILLISECOND, lambda: done(124))
             return
         fails, lies, requested_at = (
@@ -251,7 +255,7 @@ class SimulatedCluster:
             self.remote_calls.on_unreachable(node)
 
     def notify(self, event: Callable[[Observer], None]) -> None:
-        """Deliver an event to the trace, and then to each observer."""
+        """Call the function with the trace, and then with each observer."""
         event(self.trace)
         for observer in self.observers:
             event(observer)

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 class ContainerNode(SimulatedRemote, Observer):
     """The guest node inside a container.
 
-    `container` is the resource that provides it. `inner_resource` is the only resource whose agent may run in it.
+    `container` is the resource that provides the node. `inner_resource` is the only resource whose agent may run in it.
     """
 
     def __init__(self, name: str, container: str, inner_resource: str, cluster: SimulatedCluster) -> None:

@@ -27,7 +27,7 @@ class Expected(msgspec.Struct, frozen=True, kw_only=True):
     min_active_count: int  # The minimum number, which is lower than `active_count` if it is colocated with others.
     promoted_count: int  # The number of promoted instances.
     parameters: Mapping[str, str]
-    is_unique: bool = False
+    is_unique: bool = False  # The clone is globally-unique.
     is_notified: bool = False
 
 

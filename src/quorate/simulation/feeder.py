@@ -1,14 +1,11 @@
-"""The watchdog of a simulated node, and the process that feeds it.
+"""The watchdog of a simulated node, and the feeder: the process that feeds it.
 
-Terms:
-- promise: the node's commitment to self-fence if it is cut off for too long.
-- renewal (`Renewals`): a peer's answer to a heartbeat, which restarts that time.
-- feeder: the process that feeds the watchdog while the node keeps its promise.
-- terms (`FeederTerms`): the instructions that the manager, the node's main process, sends to the feeder. `owed` is the
-  promise on which the other nodes may rely. `requested` is the promise that the manager will announce once the feeder
-  enforces it.
+A node promises the others that it will self-fence if it is cut off for too long. Each answer of a peer to a heartbeat
+(a renewal) restarts that time. The feeder feeds the watchdog only while the node keeps its promise. Its decisions are
+made by the real code (`Enforcer` in `core/promises/feeding`).
 
-The feeder's decisions are made by the real code (`Enforcer` in `core/promises/feeding`).
+The manager, the node's main process, instructs the feeder with `FeederTerms`. In them, `owed` is the promise on which
+the other nodes may rely now. `requested` is the promise that the manager will announce once the feeder enforces it.
 """
 
 from __future__ import annotations
@@ -94,7 +91,8 @@ class SimulatedFeeder:
         """Stop the feeder, because the cluster software stops or the power is cut. A watchdog that is not disarmed will
         fire.
         """
-        if disarms or self._expires_at is not None:  # Without a watchdog, the feeder outlives its supervisor.
+        # A feeder without an armed watchdog keeps running after its supervisor has exited.
+        if disarms or self._expires_at is not None:
             self._is_running, self._stopped_until = False, 0
             self._iteration += 1
         if disarms:

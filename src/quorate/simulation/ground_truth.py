@@ -29,7 +29,7 @@ class SimulatedDisk(msgspec.Struct):
     its number. A fork is a saved copy of a configuration whose history has diverged from the cluster's.
     """
 
-    promised: int = 0  # the highest epoch of the replicated log that the node has promised
+    promised: int = 0  # as in Paxos, the highest epoch of the replicated log that the node has promised
     position: Position = msgspec.field(default_factory=lambda: Position(0, 0))  # the log position of `cib`
     lineage: int = 0  # the lineage to which the stored state belongs
     dirty: bool = False  # the stored configuration holds changes that were never committed
@@ -78,7 +78,7 @@ class SimulatedMachine(msgspec.Struct):
 
     name: str
     id: int
-    boot: int = 0  # the number of boots so far
+    boot: int = 0
     is_on: bool = False
     disk: SimulatedDisk = msgspec.field(default_factory=SimulatedDisk)
     # the services that run in this boot, by resource instance

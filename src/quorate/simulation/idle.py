@@ -113,8 +113,8 @@ def check_idle_cluster(cluster: SimulatedCluster) -> None:
 
 
 def check_status_complete(cluster: SimulatedCluster) -> None:
-    """Check that the status of an idle cluster includes everything that runs, and shows no pending operation that does
-    not.
+    """Check the status of an idle cluster. It must include everything that runs, and show as pending only operations
+    that are really in flight.
     """
     dc = find_dc(cluster)
     if dc is not None:
@@ -139,10 +139,10 @@ def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
 
 
 def _is_connected(cluster: SimulatedCluster, remote: SimulatedRemote) -> bool:
-    """Return whether a remote node is really connected.
+    """Return whether a remote node is really connected to its host, the cluster node that holds its connection.
 
-    The daemon's own belief is not enough. If the cluster node that holds its connection (the host) dies, the daemon
-    does not notice until another host connects. That is so even if the old host is up again.
+    The remote daemon's own belief is not enough. If the host dies, the daemon does not notice until another host
+    connects, even if the old host is up again.
     """
     host = cluster.nodes.get(remote.daemon.host) if remote.daemon is not None else None
     return (

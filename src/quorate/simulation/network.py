@@ -105,6 +105,7 @@ class Network:
         partition_of = {node: index for index, nodes in enumerate(partitions) for node in nodes}
         for a in self._receivers:
             for b in self._receivers:
+                # The negative defaults put each unlisted node into a partition of its own.
                 if a != b and (partition_of.get(a, -a) != partition_of.get(b, -b)):
                     self.cut(a, b)
                 elif a != b:
@@ -177,7 +178,7 @@ class Network:
         if conditions.reorder and draw() < conditions.reorder:
             counters["reordered"] += 1
             delay += int(draw() * conditions.reorder_ns)
-        if counters["sent"] % 37 == 0:
+        if counters["sent"] % 37 == 0:  # Keep a sample for `replay`.
             self._recorded_datagrams[source].append((link, target, data))
         self._arrive_later(link, source, target, data, delay)
         if conditions.duplicate and draw() < conditions.duplicate:

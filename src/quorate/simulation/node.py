@@ -2,17 +2,15 @@
 the daemon drives them.
 
 The node passes events (`ev`) to the manager, and executes the effects (`fx`) that the manager returns. It makes no
-cluster decisions itself. Power and processes are modelled in `supervisor`, a subclass in `engines` adds the engine, and
-`SimulatedRunner` runs the agents.
+cluster decisions itself. Power and processes are modelled in `supervisor`, and `SimulatedRunner` runs the agents. A
+subclass in `engines` adds the engine, which is the membership and messaging process.
 
 Terms:
-- engine: the membership and messaging process.
 - run, incarnation: numbers that identify one run of a process, so that events for an earlier run are dropped.
-- meeting: after a switch to another engine, the nodes wait for each other on the new one.
 - feeder: the process that feeds the watchdog. It does so while peers answer this node's heartbeats. Those answers are
   the renewals.
-- promise: in `SavePromiseTable` and `promises`, a node's commitment to self-fence when it is cut off. In `SavePromise`
-  and `promised`, the highest epoch of the replicated log that the node has promised.
+- promise: in `SavePromiseTable`, a node's commitment to self-fence when it is cut off. In `SavePromise`, the highest
+  epoch of the replicated log that the node has promised.
 - lineage: a stretch of the replicated log, comparable to a Raft term. An epoch is its number.
 - arbiter: an external tie-breaker.
 
@@ -190,7 +188,9 @@ class SimulatedNode(SimulatedSupervisor):
             self.deliver(ev.FromEngine(event=released_event))
 
     def _begin_meeting(self, until: int) -> None:
-        """Start waiting, at most until `until`, for all nodes to meet on the new engine after an engine switch."""
+        """After an engine switch, start waiting for all nodes to appear on the new engine. The wait ends at the
+        deadline.
+        """
         meeting, world = self._meeting, self.environment.world
         meeting.begin([node for _, node, _ in self.manager_configuration.nodes], until)
 
@@ -432,7 +432,7 @@ class SimulatedNode(SimulatedSupervisor):
         def on_exit(rc: int) -> None:
             if self.manager_process.run == run:
                 timed_out, output = (
-                    rc == 124,
+                    rc == 124,  # the exit code of a timeout
                     self.environment.list_output(effect.device) if effect.action == "list" else "",
                 )
                 self.deliver(

@@ -90,6 +90,7 @@ class Trace(Observer):
             self._note(node, f"begins {effect.resource} {_format_action(effect)}")
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+        # 0, 7 and 8 are the OCF codes for running, not running and promoted.
         if effect.operation != "monitor" or rc not in (0, 7, 8):
             self._note(node, f"ended {effect.resource} {_format_action(effect)}: {rc}")
 

@@ -3,7 +3,8 @@ control it.
 
 This module makes no cluster decisions. `SimulatedRemote` drives `core/remotes/node` as the daemon does, with the agents
 of the simulated cluster. `RemoteCalls` carries the messages of both ends, in order and with a delay, as long as the
-machine is plugged in and both processes are alive. A "call" is one connection.
+machine's network cable is plugged in and both processes are alive. The manager's events and effects name a connection a
+"call".
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ class SimulatedRemote(SimulatedNode):
         self.engine_process, self.manager_process = SimulatedProcess(), SimulatedProcess()
         self.departed = self.gave_up = False
         self.daemon: RemoteNode | None = None
-        self.is_plugged = True  # its network cable is plugged in (`is_unplugged` is about the power cord)
+        self.is_plugged = True
         self._off_ns: int | None = (
             0  # how long it stays off once the cluster has released it; None: only the daemon exits
         )
@@ -183,7 +184,7 @@ class RemoteCall(msgspec.Struct, eq=False):
     """One connection from a manager to a remote node."""
 
     caller: SimulatedNode
-    remote_node: SimulatedRemote = msgspec.field(name="far")  # the remote node
+    remote_node: SimulatedRemote = msgspec.field(name="far")
     number: int
     manager_run: int = msgspec.field(
         name="run"
@@ -224,7 +225,11 @@ class RemoteCalls:
         self._cluster.world.after(DELAY_NS, run)
 
     def _connect(self, caller: SimulatedNode, effect: fx.CallRemote, retry_run: int | None = None) -> None:
-        """Open a connection. `retry_run` is the run of the manager whose first attempt was lost, if this is a retry."""
+        """Open a connection.
+
+        An unreachable node is tried twice. On the second attempt, `retry_run` identifies the run of the manager process
+        that made the first.
+        """
         run = caller.manager_process.run
         if retry_run not in (None, run):
             return

@@ -36,7 +36,7 @@ class SimulatedSupervisor:
     processes.
     """
 
-    is_unplugged = False  # an unplugged machine does not boot
+    is_unplugged = False  # the power cord is out, so the machine does not boot
     _manager_incarnation = 0  # the number with which the current manager process joins the engine
     _stalled_run = 0  # the manager run that the engine considers absent because its liveness timestamp is stale
 
@@ -54,7 +54,7 @@ class SimulatedSupervisor:
         self.runs_engine = manager.engine  # the name of the engine that runs now
         self._requested_switch: fx.SwitchEngine | None = None
         self.missing_engines: set[str] = set()  # engines that cannot start here
-        self.slow_engines: dict[str, int] = {}  # engine -> its start delay in ns during an engine switch
+        self.slow_engines: dict[str, int] = {}  # by engine name; they apply during an engine switch
         self._engine_ready_at = 0
 
     @property
@@ -194,10 +194,10 @@ class SimulatedSupervisor:
         self.environment.world.after(START_NS, lambda: self._start_manager(boot))
 
     def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
-        """Send SIGSTOP to `which` ("engine", "manager" or "both"), and SIGCONT after `duration`.
+        """Send SIGSTOP to "engine", "manager" or "both", and SIGCONT after `duration`.
 
-        If the manager's liveness timestamp goes stale, the engine reports it absent and the supervisor kills it, unless
-        they are suspended too. A manager that cannot be killed is found alive when it resumes.
+        If only the manager is stopped, its liveness timestamp goes stale after `STALL_NS`. The supervisor then kills
+        it. If it cannot be killed, the engine reports it absent, and finds it alive again when it resumes.
         """
         until = self.environment.world.now + duration
         for name, process in self.processes.items():

@@ -35,6 +35,7 @@ class TaskModel:
         return 10 * SECOND if task in (Task.INSTALL, Task.REBOOT) else POLL_NS
 
     def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
+        # `manager` is the package manager.
         return TaskResult(survey=Survey(manager="simulated", count=1)) if task is Task.SURVEY else TaskResult()
 
 
@@ -105,6 +106,7 @@ class SimulatedUpdater:
         status, name = updater.order_result(cluster_status), self._node.name  # the node's progress report
         text = None if status is None else status.text
         if manager.situation.synced and get_any_attribute(manager.state.cib, name, RESULT_ATTRIBUTE) != text:
+            # "word" is only the prefix of the request id.
             serial, request = self._cluster.new_request("word")
             host.ask(
                 CLIENT_ID,

@@ -1,9 +1,9 @@
 """Track whether ACLs restrict the members of the group haclient. Only the manager (the cluster resource manager) knows
 that, so the key-value store asks it.
 
-The manager is asked for each request of a member, so a change of `enable-acl` takes effect at once. While the manager
-does not answer, its last answer in this boot applies. Claims (named locks) therefore keep working while the manager or
-the store restarts. A subscription to the manager's changes keeps that last answer current.
+The store asks again for each request from such a member, so a change of `enable-acl` takes effect at once. While the
+manager does not answer, its last answer in this boot applies. Claims (named locks) therefore keep working while the
+manager or the store restarts. A subscription to the manager's changes keeps that last answer current.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ POLL_SECONDS = 5.0  # a date-based rule can enable ACLs without any change of th
 RETRY_SECONDS = 0.5
 DENIAL_NS = 500 * MILLISECOND  # a denial is reused for this long, so that restricted users cannot keep the manager busy
 _ON, _OFF = b"on", b"off"
-# The manager refuses this request exactly when ACLs restrict the user, and does not answer it before the node has joined the cluster.
+# A request that only tests for ACLs. The manager refuses it exactly when ACLs restrict the user, and does not answer it
+# before the node has joined the cluster.
 _PROBE = protocol.FenceDevices(serial=1, user="quorate-store", client="store")
 _NO_ANSWER = (OSError, EOFError, ValueError, msgspec.MsgspecError)
 

@@ -1,8 +1,9 @@
-"""The store process on a node whose replicated key-value store was disabled after a fault (an unexpected exception). It
-runs `core/store/disabled`, and reports the fault to the cluster manager.
+"""What the store process runs after an unexpected exception (a fault) has disabled the node's replicated key-value
+store.
 
-It opens none of the store's files and never exits by itself. The bug may be in code that it shares with the working
-store, so each task is retried separately while the others keep running.
+It runs `core/store/disabled`, and reports the fault to the cluster manager. It opens none of the store's files and
+never exits by itself. The bug may be in code that it shares with the working store, so each task is retried separately
+while the others keep running.
 """
 
 from __future__ import annotations
@@ -46,7 +47,8 @@ class DisabledService(StoreService):
     async def _serve_programs(self) -> None:
         acls = AclState(
             self._paths.manager_socket, self._paths.run
-        )  # it is queried for each request; there are no watches to close
+        # The ACL state is queried for each request. Its `run` is not needed, because there are no watches to close.
+        )
         self._programs = ClientServer(
             self._store, self._peer, self._dispatch, self._handle_locally, acls.role_of_member
         )

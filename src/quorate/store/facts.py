@@ -1,18 +1,15 @@
 """Exchange facts between the two-node replicated store and the manager (the cluster resource manager) of its node.
 
-Terms:
-- off: a fence device or an operator has confirmed a power cut or a reset of the node. A device that only takes away a
-  disk or a network port says nothing about the node's memory, and does not count. Neither does the expiry of a watchdog
-  wait.
-- claim: a named lock that a node holds in the store.
-- won (or contested) key: a key with a lease that was created on the condition that it did not exist, such as Patroni's
-  leader key. The claims and won keys of a node are its holdings.
-- closed: the store does not serve requests.
-- presence: the state of a node in the manager's status. A "lost" node must still be fenced, a "down" node was fenced or
-  confirmed off, and a "left" node has shut down cleanly.
+From the manager, the store learns which boot of the other node is off, and whether this partition may take over. "Off"
+means that a fence device or an operator has confirmed a power cut or a reset. A device that only takes away a disk or a
+network port says nothing about the node's memory, and does not count. Neither does the expiry of a watchdog wait.
 
-From the manager, the store learns which boot of the other node is off, and whether this partition may take over. To the
-manager, it reports this node's holdings. They help to decide which node fences first when the two lose contact.
+In turn, the store reports this node's holdings: its claims (named locks) and its won keys. A won (or contested) key has
+a lease and was created on the condition that it did not exist, like Patroni's leader key. The holdings help to decide
+which node fences first when the two lose contact.
+
+In the manager's status, a node's `presence` is "lost" if it must still be fenced, "down" if it was fenced or confirmed
+off, and "left" if it has shut down cleanly.
 """
 
 from __future__ import annotations
@@ -59,8 +56,8 @@ SetAttribute = Callable[[str, str | None], Awaitable[bool]]  # returns whether i
 def local_holdings(store: Store) -> tuple[won.WonKeysReport, list[bytes]] | None:
     """Return the report for the managers, and the keys that this node's programs have won.
 
-    The report has this node's holdings, or the reason why its store stays closed. Return None if that is not known yet.
-    The last report to the managers then remains valid.
+    The report has this node's holdings, or the reason why its store stays closed (does not serve requests). Return None
+    if neither is known yet. The last report to the managers then remains valid.
     """
     reason, table = store.write_refusal(), store.log.table
     if not store.is_readable and not store.closed_reason:
@@ -151,7 +148,7 @@ CLIENT = "store"
 POLL_SECONDS = 5.0  # the longest interval; a change is notified at once
 FAST_POLL_SECONDS = 0.5  # the interval while a node is offline
 ANSWER_SECONDS = 10.0
-MAINTENANCE_NS = 3 * SECOND  # the interval between two reads of the configuration
+MAINTENANCE_NS = 3 * SECOND  # how often the CIB is read to check for maintenance mode
 WON_DELAY_MS = 500  # the holdings are written to the manager's replicated log at most this often
 
 
@@ -207,7 +204,7 @@ class ManagerFollower:
     def __init__(self, socket: Path, peer: str, notify: Callable[[ManagerReport | LeaveRequested], None]) -> None:
         self._socket, self._peer, self._notify = socket, peer, notify
         self._serial = 0
-        self._is_power_fencing: dict[str, bool] = {}  # fencing id -> whether it has cut the power
+        self._is_power_fencing: dict[str, bool] = {}
         self._changed = asyncio.Event()
         self._answers: asyncio.Queue[protocol.Answer | None] = asyncio.Queue()
         self._is_leaving = False
@@ -221,9 +218,9 @@ class ManagerFollower:
         )
 
     def set_won(self, holdings: won.WonKeysReport, keys: Iterable[bytes] = ()) -> None:
-        """Set what this node has won in the store. The managers take it into account when both partitions may fence.
+        """Set this node's holdings in the store. The managers take them into account when both partitions may fence.
 
-        `keys` are the keys that programs have won, which are published for rules.
+        `keys` are the keys that programs have won. They are published as node attributes, for use in rules.
         """
         names = attribute_names(keys)
         if (holdings, names) != (self._won, self._published_keys.desired_names):
@@ -388,8 +385,8 @@ class ManagerFollower:
     async def _any_cuts_power(
         self, writer: asyncio.StreamWriter, agents: set[str], by_agent: dict[str, bool | None]
     ) -> bool | None:
-        """Return whether any of these agents cuts the power, or None if that is not known now. `by_agent` caches the
-        answers.
+        """Return whether any of these agents cuts the power, or None if that is not known now. The answers are cached
+        in `cuts_power_by_agent`.
         """
         for agent in sorted(agents):
             if agent not in by_agent:

@@ -1,7 +1,7 @@
 """The records that a failed process of the replicated key-value store leaves in the run directory for its successor.
 
-The next process consumes the fault record and runs as a disabled store (`disabled`). So the process after that, which
-`quorate reload` starts, tries the real store again.
+The next process finds the fault record, deletes it, and runs as a disabled store (`disabled`). Because the record is
+then gone, the process that `quorate reload` starts later tries the real store again.
 """
 
 from __future__ import annotations

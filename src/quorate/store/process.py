@@ -16,7 +16,8 @@ from .disabled import DisabledService
 from .faults import take_fault
 from .service import EXIT_DISABLED, StoreService
 
-RECURSION_LIMIT = 2000  # earlier releases logged transactions nested as deeply as Python's default of 1000 allowed
+# Logs from earlier software releases may hold transactions nested as deeply as Python's default limit of 1000 allowed.
+RECURSION_LIMIT = 2000
 
 
 def run(settings: Settings, config: Path) -> int:

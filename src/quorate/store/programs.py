@@ -42,7 +42,7 @@ _REQUEST_FRAME_BYTES_MAX = 2 * REQUEST_BYTES_MAX
 Answer = requests.Reply | requests.StoreState | requests.Watching | requests.WatchEvents | requests.WatchEnded
 # `Accept` is an operator's acceptance of the loss of the other node's values. `Part` makes this node leave the store.
 ClientRequest = requests.Request | requests.AskState | requests.Accept | requests.Part
-# None: the state machine replies
+# It returns None if the state machine must reply instead.
 LocalHandler = Callable[[ClientRequest, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]
 RoleOfMember = Callable[[int], Awaitable[Role | None]]
 
@@ -145,6 +145,7 @@ class ClientServer:
         try:
             async with asyncio.timeout(REJECT_SECONDS):
                 question = requests.decode_request(await frames.read(reader, _REQUEST_FRAME_BYTES_MAX))
+                # "many-programs": too many clients are connected.
                 self._write(writer, question.number, requests.Unavailable("many-programs"))
                 await writer.drain()
         finally:
@@ -191,10 +192,11 @@ class ClientServer:
             self._schedule_slice()
 
     def _has_room(self, writer: asyncio.StreamWriter) -> bool:
-        """Return whether the kernel has accepted the last events that were written to a connection.
+        """Return whether a connection may get more events, which is when the kernel has accepted the last ones.
 
         Until then, further events wait in the history, so that replies never queue behind many events. Replies that
-        were written after those events are not waited for, because the gateway's users may produce replies endlessly.
+        were written after the last events may still be buffered. They are ignored here, because the gateway's users may
+        produce replies endlessly.
         """
         later_bytes = self._bytes_after_events.get(writer)
         return not writer.transport.is_closing() and (

@@ -1,8 +1,8 @@
 """Enforce the store's per-user limits, before a request reaches its replicated log.
 
-The limits come from the authorization table (`access.STORE`). Each has three values: `root`, `each` for one other user,
-and `others` for all other users together. Root is bound only by the limits of the whole store, and all other users
-together cannot exhaust those.
+The limits come from the authorization table (`access.STORE`). Each has three values: `root`, `each` for a single
+non-root user, and `others` for all non-root users together. Root is bound only by the limits of the whole store, and
+the non-root users together cannot exhaust those.
 
 A claim is a named lock. If a command runs under it, the claim's `holder` identifies that command. A new store process
 does not know which users own the existing leases and claims, so these count only towards the total.
@@ -72,7 +72,7 @@ class Quotas:
             return Refused(code="many-leases")
         if not isinstance(request, _CHANGE_REQUESTS):
             return None
-        self._budgets = {
+        self._budgets = {  # Drop the buckets that are full again.
             user: budget
             for user, budget in self._budgets.items()
             if budget.refill(now) < _STORE_LIMITS[access.CHANGES].each

@@ -1,25 +1,20 @@
-"""The process that runs the two-node replicated key-value store on a node. It connects the state machine of
-`core/store` to the disk, the process group, the cluster manager and the clients.
+"""The process that runs the two-node replicated key-value store on a node.
 
-Terms:
-- process group: ordered messaging between the two nodes, provided by the engine (the messaging layer). A view is one
-  membership of that group.
-- continue alone: to serve requests without the other node.
-- step aside: to stop serving, so that the other node may continue alone.
-- closed: the store does not serve requests.
-- `ReplicaSet`: the disks that must have every acknowledged change.
-- `UnbrokenMark` (the mark): a file in the run directory, which records that this node has missed no change in this
-  boot.
-- image: a snapshot of the whole store.
-- claim: a named lock under which a command runs. Its holder identifies that command.
-- holdings: the claims and leader keys that a node holds, or has "won".
-
-The process rejoins the group when its membership has ended. While it is in no group, a node that continues alone keeps
-serving.
+It connects the state machine of `core/store` to the disk, the cluster manager, the clients and the process group. The
+process group provides ordered messaging between the two nodes, and a view is one membership of it. The process rejoins
+the group when its membership has ended. Meanwhile, a node that serves alone keeps serving.
 
 An exception in the state machine, an effect, a task or the disk thread disables the store. The process then records the
 fault and exits at once, because its memory may hold a half-applied entry. An exception in the handler of one connection
 only closes that connection.
+
+Terms:
+- step aside: to stop serving, so that the other node may continue alone.
+- closed: the store does not serve requests.
+- replica set: the disks that must have every acknowledged change.
+- image: a snapshot of the whole store.
+- claim: a named lock under which a command runs. Its holder identifies that command.
+- holdings: the claims and leader keys that a node holds.
 """
 
 from __future__ import annotations
@@ -65,10 +60,11 @@ from .files import StoreFiles, StoreWriter
 from .programs import ClientRequest, ClientServer
 
 GROUP_PREFIX = "quorate.store"
-MARK_FILE = "store.mark"
-FORK_FILE_PREFIX = "store-fork-"  # the prefix of the files with discarded values
+MARK_FILE = "store.mark"  # records in the run directory that this node has missed no change in this boot
+FORK_FILE_PREFIX = "store-fork-"
 REJOIN_SECONDS = 0.3
-LOST_SECONDS = 1.0  # if no new view has come by then, a message was lost within the view
+# after a failed send: if no new view has come by then, the message was lost within the view
+LOST_SECONDS = 1.0
 STALL_NS = 3 * SECOND  # the process exits after this long without progress
 STALL_POLL_SECONDS = 0.5
 # The CPU time from which a stall counts as a busy loop. With less, the process was frozen or starved.
@@ -106,7 +102,8 @@ class StoreService:
         # the connections of the commands that run under a claim
         self._holder_connections: dict[str, asyncio.StreamWriter] = {}
         self._disk_and_replica_set = "", ReplicaSet()  # the disk's identity and its replica set, for the fault record
-        self._reported_inputs: tuple[object, ...] = ()  # the inputs of the last report of what this node has won
+        # the store's state at the last report of this node's holdings
+        self._reported_inputs: tuple[object, ...] = ()
 
     async def run(self) -> None:
         """Run the store until cancelled."""
@@ -187,7 +184,7 @@ class StoreService:
             await asyncio.sleep(TICK_NS / SECOND)
 
     def _report_holdings(self) -> None:
-        """Report to the manager which keys this node has won, or why its store stays closed, if that may have changed."""
+        """Report this node's holdings to the manager, or why its store stays closed, if that may have changed."""
         store = self._store
         inputs = store.log.table.revision, store.write_refusal(), store.is_readable, store.closed_reason
         if inputs != self._reported_inputs:
@@ -201,13 +198,14 @@ class StoreService:
             await asyncio.sleep(REOPEN_SECONDS)
             with contextlib.suppress(OSError):
                 await asyncio.to_thread(StoreFiles, directory)
-                os._exit(75)
+                os._exit(75)  # EX_TEMPFAIL
 
     def _exit_on_stall(self) -> None:
         """Exit if the process stalls, because it would block the other node.
 
-        Applying entries is not a stall, however long the journal is: the next process would only start from the first
-        entry again. If several processes in a row stall in a busy loop, the store is disabled.
+        Committing entries counts as progress, however long the journal is. Exiting then would not help, because the
+        next process would start from the first entry again. If several processes in a row stall in a busy loop, the
+        store is disabled.
         """
         progress, progress_at, cpu_seconds = (
             (self._store.log.committed_count, self._ticked_at),
@@ -226,7 +224,7 @@ class StoreService:
             with contextlib.suppress(OSError):  # without the record, the next process tries again
                 if faults.count_stall(self._paths.run, clock.now()) >= faults.STALLS_MAX:
                     self.disable(TimeoutError("the store's process stalls repeatedly"))
-        os._exit(75)
+        os._exit(75)  # EX_TEMPFAIL
 
     async def _run_group(self) -> None:
         while True:
@@ -245,7 +243,7 @@ class StoreService:
         try:
             message = peer_messages.decode(event.payload)
         except msgspec.MsgspecError:
-            return  # it is from another release; the two stores do not open
+            return  # It is from another software release. The two stores then stay closed.
         self._dispatch(ev.MessageDelivered(message, event.is_own))
 
     async def _send(self, message: peer_messages.Message) -> None:
@@ -304,6 +302,7 @@ class StoreService:
 
     def _log_note(self, note: fx.LogLine) -> None:
         fields: dict[str, Said] = {"node": self._peer, **note.fields}
+        # The store has stopped serving, or has stepped aside. The cause is a message key too.
         if note.code in ("closed", "aside"):
             fields["why"] = say(f"store.{note.fields['cause']}", node=self._peer)
         self._log.write(note.severity, "store", {"what": say(f"store.{note.code}", **fields)})
@@ -385,8 +384,9 @@ class StoreService:
         return None
 
     def _release_refusal(self, name: str) -> requests.Refused | requests.Unavailable | None:
-        """Refuse to release a claim under which a command still runs, because it would soon have two holders. Otherwise
-        return None.
+        """Return a refusal if a command may still run under the claim, and None otherwise.
+
+        Releasing such a claim would soon give it two holders.
         """
         row = self._store.log.table.rows.get(claims.claim_key(name))
         holder = claims.holder_of(row) if row is not None else None
@@ -403,6 +403,7 @@ class StoreService:
             return requests.Unavailable(store.reason)
         if not store.has_stepped_aside:
             if not store.is_replicating:
+                # The other node is not replicating, so only this node has the data.
                 return requests.Refused(code="other-away", about=self._peer)
             if key := store.log.table.leased_key_of(self._node):
                 return requests.Refused(code="in-use", about=key.removeprefix(claims.PREFIX.decode()))
@@ -439,7 +440,7 @@ class StoreService:
     def _accept_loss(self, request: requests.Accept) -> requests.Reply | requests.StoreState:
         """Handle an operator's decision to use this disk's values, although the other node may have had newer ones."""
         if request.node != self._peer:
-            return requests.Refused(code="other-name")
+            return requests.Refused(code="other-name")  # The request does not name the other node.
         if reason := self._store.accept_loss_refusal():
             return requests.Refused(code=reason) if reason == "is-open" else requests.Unavailable(reason)
         self._dispatch(ev.AcceptLoss(at_ms=time.time_ns() // 1_000_000))

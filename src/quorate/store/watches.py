@@ -25,8 +25,8 @@ BYTES_MAX = 8 * 1024 * 1024
 # The history that is kept for a watch that is behind: about 200 transactions of the largest size, which can be
 # committed at once.
 BACKLOG_BYTES_MAX = 24 * 1024 * 1024
-# Work is measured in bytes of the visited revisions. Each limit can be exceeded by one revision, because a revision is
-# never split.
+# Limits on the work of delivery, measured in bytes of the visited revisions. Each can be exceeded by one revision,
+# because a revision is never split.
 TURN_BYTES = 64 * 1024  # for one watch
 SLICE_BYTES = 512 * 1024  # for one call of `deliver`
 _EVENT_BYTES = 64  # the overhead of an event, besides its key and value

@@ -3,6 +3,7 @@ detected.
 
 The children are the engine (messaging), the manager (the main cluster process), the scheduler, the tool server, and the
 peer RPC service ("courier"). Depending on the settings there are also:
+
 - a disk process for each quorum disk, which the settings list among the arbiters (external tie-breakers);
 - the feeder, which feeds the watchdog and makes the node self-fence;
 - the receiver of replies to alerts ("answers");
@@ -65,8 +66,8 @@ class Child(msgspec.Struct):
     # It was terminated so that it restarts with new settings or newly installed files.
     is_restart_requested: bool = False
     is_final: bool = False  # It is not restarted when it exits.
-    # Set for a standby, which loads but opens nothing until it gets `START_SIGNAL`: the process or engine that it will
-    # become.
+    # Set for a standby: a child that loads its code but opens nothing until it gets `START_SIGNAL`. The value names the
+    # process or engine that it will become.
     standby_for: str = ""
     node: str = ""  # The node name under which it joins the cluster, if other nodes know it by that name.
     # Modules that the supervisor imports before it forks this child (`preloading`).
@@ -220,7 +221,7 @@ class SettingsWatcher:
         self._settings, self._config, self._log = node_settings, config, log
         self._path = places.places(node_settings).state / kept_settings.AGREED_FILE
         self._run_dir = places.places(node_settings).run
-        # A change mark identifies the version of a file that was last seen.
+        # The version of each file that was last seen.
         self._agreed_mark, self._config_mark = file_version(self._path), file_version(config)
         self._upcoming_disks_mark = file_version(coming.list_path(self._run_dir))
 

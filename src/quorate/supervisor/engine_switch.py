@@ -4,9 +4,9 @@ The manager, the node's main process, writes a request file, and the supervisor 
 directory, so it does not survive a reboot. The switch becomes final when the nodes agree on settings that name the new
 engine.
 
-The manager reverts the request if the nodes do not find each other on the new engine. If no manager can, the supervisor
-reverts it after `UNAGREED_NS`. Normally the cluster has agreed on the engine by then, or the manager has repeated the
-request.
+If the nodes do not find each other on the new engine, the manager reverts the request. In case no manager is able to,
+the supervisor also reverts a switch that is not agreed within `UNAGREED_NS`. Normally that timeout does not expire,
+because the cluster agrees on the engine or the manager repeats the request.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def module_command(module: str, config: Path, *args: str) -> list[str]:
 class EngineSwitch:
     """Decides when the supervisor switches the engine.
 
-    Poll `is_due`. When it returns True, stop the old engine processes and then call `programs`.
+    Poll `is_due`. When it returns True, stop the old engine processes and then call `switch_to_requested_engine`.
     """
 
     def __init__(self, node_settings: settings.Settings, config: Path, log: Log) -> None:

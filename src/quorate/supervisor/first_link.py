@@ -69,9 +69,10 @@ def wait_for_first_link(
 
 
 def missing_links(node_settings: settings.Settings) -> str:
-    """Return why no link can be opened yet.
+    """Return why no link can be opened yet, or "" if there is no reason to wait.
 
-    Return "" if one can, and also if waiting would not help; the engine then reports the error.
+    There is no reason to wait if a link can be opened. Nor is there one if no link failed for a missing address or
+    device; the engine then reports the error.
     """
     errors = []
     for link in (

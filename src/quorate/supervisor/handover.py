@@ -4,8 +4,9 @@ The PID stays the same, so the supervisor remains the process that systemd watch
 keep running. At no point can the kernel or systemd see the node without a supervisor. The state that the new supervisor
 needs is passed in a file.
 
-If the new version cannot even be imported because its files have disappeared, the exec is retried until it can. During
-that time the node's engine and watchdog ensure that a manager that exits or hangs is still dealt with.
+If the new version cannot be imported because its files have disappeared, the exec is retried until the import succeeds.
+If the manager (the main cluster process) exits or hangs during that time, the node's engine (messaging process) and
+watchdog still deal with it.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class ChildRecord(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     program: list[str]  # Its command line; empty for a fork.
-    pid: int = msgspec.field(name="process")  # Its PID.
+    pid: int = msgspec.field(name="process")
     started_at: int
     failures: int
     failed_at: list[int]

@@ -3,8 +3,9 @@
 The supervisor owns them, so their ports stay bound while a process restarts. They also survive a reload, because the
 next supervisor inherits them.
 
-If a port is in use by another program, binding it is retried. The console's socket is given an identifier, by which its
-sessions can tell whether it is still the same socket (`host/listening`).
+If a port is in use by another program, binding it is retried. Whenever the web console's socket is bound, an identifier
+for it is written to the run directory. The console's sessions use that identifier to tell whether the socket is still
+the same (`host/listening`).
 """
 
 from __future__ import annotations

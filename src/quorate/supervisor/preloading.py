@@ -83,7 +83,8 @@ def shared_modules(node_settings: settings.Settings) -> tuple[str, ...]:
 def load(modules: Iterable[str]) -> None:
     """Import modules for the forks that follow.
 
-    No garbage is collected: that takes time, and each fork would fill the freed gaps and so copy those pages.
+    No garbage is collected, because that takes time and leaves gaps in memory pages. Each fork would allocate in those
+    gaps, and so get private copies of the pages.
     """
     gc.disable()
     try:

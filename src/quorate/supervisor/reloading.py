@@ -19,7 +19,7 @@ from quorate.host import run_reserve
 from quorate.host.places import file_version
 from quorate.model.untrusted import decode_json
 
-FORMAT = 1  # The version of the `handover` format. A release that does not know it cannot take over.
+FORMAT = 1  # A release that does not know this version of the handover file cannot take over.
 _REQUEST_FILE, _STATUS_FILE = "reload", "supervisor"
 _T = TypeVar("_T")
 
@@ -51,7 +51,7 @@ class SupervisorStatus(msgspec.Struct, frozen=True):
 
 
 class Reloads:
-    """The supervisor's end of the protocol."""
+    """The supervisor's end of the protocol: it reads the request file and writes the status file."""
 
     def __init__(self, run_dir: Path) -> None:
         self._run_dir = run_dir

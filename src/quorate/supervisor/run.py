@@ -40,8 +40,8 @@ class _AlreadyRunningError(places.PlaceError):
 
 
 def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
-    """Log the unsafe settings at a node's first start. Later, `quorate doctor` and the banners in the status report
-    them.
+    """Log the unsafe settings at a node's first start. After that, they are reported by `quorate doctor` and by the
+    banners of the cluster status.
     """
     # This imports much of the core, and is needed only at the first start.
     doctor = importlib.import_module("quorate.core.doctor")

@@ -4,9 +4,9 @@ On a request, the running supervisor tests the installed version (`trial`) and t
 supervisor continues the reload by replacing the other processes (`Replacement`). Each step is reported to the waiting
 command (`reloading`). Any failure before the exec leaves everything unchanged.
 
-A child is either a program, which is executed separately, or a fork of the supervisor. The successor of a program is
-started with the option `WAIT`: it loads, but opens nothing until it gets `START_SIGNAL`. The feeder is the child that
-feeds the watchdog, and has the name "watchdog".
+A child is either a separately executed program or a fork of the supervisor. The successor of a program is started with
+the option `WAIT`: it loads, but opens nothing until it gets `START_SIGNAL`. The child named "watchdog" is the watchdog
+feeder.
 """
 
 from __future__ import annotations
@@ -59,7 +59,8 @@ class Replacement:
     """Replaces the processes of the previous supervisor. Call `advance(now)` every `POLL_NS` until `is_finished`.
 
     `step` names the process that is being replaced, and `problems` lists what failed. While `is_between_engines` is
-    true, the old engine has been stopped and the new one is waiting for `START_SIGNAL`. That step must be completed.
+    true, the old engine has been stopped and the new one is waiting for `START_SIGNAL`. The caller must not abandon the
+    replacement in that state.
 
     `liveness` reads the record in which the manager publishes its PID, its liveness timestamp and its view.
     """
@@ -184,7 +185,8 @@ class Replacement:
         self._children[name] = successor
         successor.program, successor.is_final, successor.standby_for = program, False, ""
         successor.started_at = self._now
-        successor.failure_times = [self._now]  # If it fails to start, that must not shut the node down.
+        # This marks it as a restart, so a failure to start does not shut the node down.
+        successor.failure_times = [self._now]
         send_signal(successor.pid, START_SIGNAL)
         self.is_between_engines = False
 

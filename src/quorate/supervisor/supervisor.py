@@ -1,28 +1,28 @@
 """The supervisor: the parent process that starts, monitors and restarts the cluster processes of one node.
 
-It first starts the engine (messaging), the processes of the quorum disks, and the feeder, which feeds the watchdog.
-They are separate programs, so they stay small. It then imports the modules that the others share, and forks the
-scheduler worker, the manager (the main cluster process), the tool server and the peer RPC service ("courier"). These
-start in milliseconds and share memory pages.
+It first starts the engine (messaging), the processes of the quorum disks, and the watchdog feeder. They are separate
+programs, so they stay small. It then imports the modules that the other children share, and forks them: the scheduler
+worker, the manager (the main cluster process), the tool server and the peer RPC service ("courier"). The forks start in
+milliseconds and share memory pages.
 
 A child that exits is restarted, at once the first time and then with growing delays. A manager whose liveness timestamp
-is too old is killed first. Services keep running in the meantime, and the new manager adopts them.
+is too old is killed and restarted. Services keep running in the meantime, and the new manager adopts them.
 
 When the cluster agrees on new settings, the engine and the manager are notified and keep running. Other processes that
 depend on the settings (the disk processes, the peer RPC service) are restarted, and every program reads the new
-settings at its next start. A different engine is started once the old one has exited (`engine_switch`); the manager
-keeps running.
+settings at its next start. When the node switches to another engine, the new one is started once the old one has exited
+(`engine_switch`); the manager keeps running.
 
-On a reload, the supervisor execs the installed version in the same process (`succession`). The children keep running
-and are replaced one at a time.
+On a reload, the supervisor execs the installed version in the same process (`ReloadCoordinator`). The children keep
+running and are replaced one at a time.
 
-If the supervisor is killed, so are its children (parent-death signal), so nothing runs unsupervised. There is one
-exception. The other nodes rely on this node to self-fence when it is cut off. On a node without a watchdog device only
-the feeder can do that, so there it keeps running.
+If the supervisor is killed, so are its children (parent-death signal), so nothing runs unsupervised. The exception is
+the watchdog feeder on a node without a watchdog device. The other nodes rely on this node to self-fence when it is cut
+off, and without a device only the feeder can do that.
 
 SIGTERM is a clean shutdown: the manager moves all services off the node, and then the engine announces that it is
-leaving. A second SIGTERM leaves the services running, and a third kills the processes. In those cases an armed watchdog
-stays armed and resets the node.
+leaving. A second SIGTERM leaves the services running, and a third kills the processes. In those two cases an armed
+watchdog stays armed and resets the node.
 """
 
 from __future__ import annotations
@@ -53,10 +53,10 @@ from .listeners import Listeners
 from .notify import Notifier
 from .succession import ReloadCoordinator
 
-EXIT_LEFT = 0  # The node has left the cluster.
+EXIT_LEFT = 0
 EXIT_NOT_EMPTIED = 3  # A manager's exit code: it has left the cluster, but services may still be running.
 EXIT_INTERNAL = 70
-EXIT_NODE = 75  # The node had to go down.
+EXIT_NODE = 75
 EXIT_CONFIGURATION = 78
 
 _EXIT_REASONS = {EXIT_INTERNAL: "the manager failed repeatedly", EXIT_NODE: "the node had to go down"}
@@ -82,9 +82,9 @@ class Supervisor:
     """Starts the processes of a node, and restarts them when they exit.
 
     * `poll_children` is called periodically. It returns the new list of children when the settings have changed,
-      otherwise None.
-    * `switch` says when this node must switch to another engine.
-    * `heartbeats` returns the heartbeat addresses and ports of the current engine.
+    otherwise None.
+    * `engine_switcher` says when this node must switch to another engine.
+    * `heartbeat_addresses` returns the heartbeat addresses and ports of the current engine.
     """
 
     def __init__(
@@ -114,15 +114,15 @@ class Supervisor:
         # Reads the manager's liveness timestamp.
         self._liveness = StampReader(places.places(node_settings).stamp)
         self._stall_ns = node_settings.manager_stall_ms * MILLISECOND
-        # The end of the supervisor's last own pause. Earlier silence of the manager does not count.
+        # When the supervisor itself last resumed from a stall. The manager's silence before then does not count.
         self._awake_since = clock.now()
         self._checked_at = clock.now()
         self._signals: list[int] = []
         self._stop_signals = StopSignals()
-        self._stop_signal: StopSignal | None = None  # The last one received.
-        self._stop_count = 0  # How many stop signals have been received.
+        self._stop_signal: StopSignal | None = None
+        self._stop_count = 0
         self._exit_code: int | None = None  # The supervisor's exit code, once it has decided to exit.
-        self._is_emptied = False  # The manager's last exit code said that no service runs here.
+        self._is_emptied = False  # According to the manager's last exit code.
         self._wakeup_reader, self._wakeup_writer = socket.socketpair()
         self._children = {child.name: child for child in children}
 
@@ -374,8 +374,8 @@ class Supervisor:
                 child.is_restart_requested = True
                 send_signal(child.pid, signal.SIGTERM)
         for name in new_children.keys() - self._children.keys():
-            # The first arbiter (external tie-breaker) needs a feeder. The feeder stays when the last arbiter is
-            # removed.
+            # The watchdog feeder is started when the first arbiter (external tie-breaker) is added. It keeps running
+            # when the last arbiter is removed.
             if restarts_on_settings_change(name) or name == "watchdog":
                 self._children[name] = new_children[name]
                 self._start_child(new_children[name])
@@ -412,7 +412,8 @@ class Supervisor:
             else:
                 child = self._children[name] = Child(name, [*program, "--tolerant"] if name == "engine" else program)
                 self._start_child(child)
-            # If it fails to start, the node must not shut down: the old engine is restored.
+            # This marks it as a restart, so a failure to start does not shut the node down; the old engine is restored
+            # instead.
             child.failure_times = [now]
         if spare is not None:
             send_signal(spare.pid, signal.SIGKILL)

@@ -2,8 +2,8 @@
 timeouts.
 
 Request ids are generated here. If the reply to a change is lost because the manager restarts, the client reconnects and
-asks for the outcome with a `Fate` request. It resends the change, under the same id, only if the manager does not know
-it, so nothing is executed twice (DESIGN.md, rules of the log, 11).
+asks for the outcome of that request. It resends the change, under the same id, only if the manager does not know the
+id, so nothing is executed twice (DESIGN.md, rules of the log, 11).
 """
 
 from __future__ import annotations

@@ -34,7 +34,7 @@ _DEPTH_MAX = 16  # the maximum nesting of jumps, as in the kernel
 class Packet(msgspec.Struct, frozen=True, kw_only=True):
     """The first packet of a connection from another machine. A field that is "" is unknown."""
 
-    version: int  # The IP version: 4 or 6.
+    version: int  # 4 or 6.
     protocol: str
     port: int
     source: str = ""
@@ -47,7 +47,7 @@ class FirewallRule(msgspec.Struct, frozen=True):
 
     matches: Match
     verdict: Verdict
-    chain: str = ""  # The target of a jump or goto.
+    chain: str = ""  # For a jump or goto.
 
 
 def _all_match(matches: Iterable[Match]) -> Match:
@@ -178,6 +178,7 @@ def _nftables_rules(
 
 
 def _rule_for_statement(matches: Match, statement: Mapping[str, Json]) -> FirewallRule:
+    """Convert a verdict statement to a rule. An unknown statement counts as one that may accept the packet."""
     ((kind, value),) = statement.items()
     if kind in ("jump", "goto"):
         return FirewallRule(matches, "jump" if kind == "jump" else "goto", value["target"])
@@ -199,7 +200,8 @@ def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets
         or header in _OTHER_PROTOCOLS
         and header != packet.protocol
     ):
-        return False  # whatever the operator is
+        # the rule tests a header that this packet does not have, so it cannot match with any operator
+        return False
     if operator not in ("==", "!=", "in"):
         return None
     field = payload.get("field") or next(
@@ -276,7 +278,7 @@ def _is_closed_by_iptables(saved_rules: str, packet: Packet) -> bool:
             chains[chain].append(
                 FirewallRule(matches, _VERDICTS[target])
                 if target in _VERDICTS
-                else FirewallRule(matches and None, "accept")
+                else FirewallRule(matches and None, "accept")  # an unknown target may accept the packet
             )
     return _is_dropped(chains, "INPUT", policies.get("INPUT", "ACCEPT"))
 

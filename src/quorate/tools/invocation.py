@@ -55,8 +55,8 @@ class Terminal(msgspec.Struct, frozen=True):
 class Invocation(msgspec.Struct, kw_only=True):
     """One call of a command: its arguments, environment and streams.
 
-    Write directly to `out` only documents and values for programs, which must stay unchanged. Text for users goes
-    through `print`, `print_line` and `print_error`, which escape it.
+    Text for users goes through `print`, `print_line` and `print_error`, which escape it. Only documents and values for
+    programs are written directly to `out`, because they must stay unchanged.
     """
 
     name: str
@@ -73,7 +73,8 @@ class Invocation(msgspec.Struct, kw_only=True):
     wall_clock: Callable[[], float] = msgspec.field(default=time.time, name="wall")
     wire: ManagerTransport | None = None  # the connection to a manager that is not reached through its socket
     may_run_agents: bool = (
-        # Agents may be run for their metadata. False for an untrusted configuration, of which nothing may be executed.
+        # Whether agents may be run to get their metadata. False if the configuration is untrusted, because nothing that
+        # it names may be executed.
         msgspec.field(default=True, name="asks_agents")
     )
 
@@ -185,8 +186,8 @@ def write_private(path: str, data: str | bytes) -> None:
 def private_opener(path: str, flags: int) -> int:
     """Open a file that only its owner may read; for use as the `opener` of `open`.
 
-    Root's shadow configurations are in a directory that hacluster owns. The file is therefore opened with `open_file`,
-    which refuses another user's link if it leads root to a file that this user does not own.
+    Root's shadow configurations are in a directory that hacluster owns, so that user could put a link there.
+    `open_file` guards against this: it refuses to follow another user's link to a file that this user does not own.
     """
     from quorate.checks.links import open_file  # imported late, because most commands write no file
 

@@ -19,11 +19,11 @@ from quorate.model.masked_urls import mask_urls
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
 
-HIDDEN = MASKED  # the text that replaces a masked value; HIDDEN and MASKED are the same constant
+HIDDEN = MASKED  # the text that replaces a masked value
 PATTERN_CHARACTERS_MAX = 200
 NAMES_MAX = 500  # the most names that are counted separately
 NAME_CHARACTERS_MAX = 64
-OVERFLOW_NAME = "others"  # the name under which masked values are counted once NAMES_MAX is reached
+OVERFLOW_NAME = "others"  # the name under which values are counted once `NAMES_MAX` is reached
 
 # name=value, name: value, name => value, with or without quotes; and --name value
 _NAME_PREFIX = lazy_pattern(
@@ -166,8 +166,8 @@ class SecretMasker:
 def _end_of_value(text: str, start: int) -> int:
     """Return the index at which a value ends.
 
-    A quoted value that is not closed on its line may extend to the maximum length of a secret. If it is not closed
-    there either, it is the rest of the line.
+    If a quoted value is not closed on its line, the closing quote is searched for on the following lines, up to the
+    maximum length of a secret. If none is found, the value ends with its first line.
     """
     max_end = min(len(text), start + VALUE_BYTES_MAX)
     line_end = text.find("\n", start, max_end)
@@ -185,7 +185,7 @@ def _end_of_value(text: str, start: int) -> int:
     return match.end() if match[0][0] == "[" else start + len(match[0].rstrip(_TRAILING_PUNCTUATION))
 
 
-# The command line of a change in the form that the configuration history stores: without values that look like secrets.
+# The configuration history stores the command line of each change, with the secrets masked.
 
 
 COMMAND_LINE_CHARACTERS_MAX = 1_000

@@ -21,7 +21,7 @@ PACEMAKER_VERSION = "2.1.5"  # the version of Pacemaker whose command-line inter
 class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
     """One option of a command."""
 
-    # without dashes; the first long name (or else the first name) is the `key` of the parsed value
+    # The option's names, without dashes. Its value is stored under the first long name, or else the first name.
     names: tuple[str, ...]
     help_text: str = msgspec.field(name="text")
     metavar: str = msgspec.field(

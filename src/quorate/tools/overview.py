@@ -4,14 +4,10 @@ resources).
 All data comes from one reply of the manager (the node's cluster daemon). The exit code is 0 if this node has quorum and
 every link is up, 1 if not, and 102 if the cluster is not running on this node.
 
-Terms:
+Terms in the output:
 - engine: the membership layer, which is either quorate's own or Corosync.
-- view: one agreed membership. A node that is `in_view` is up.
-- epoch: a number that grows with each view.
-- rights: the partition's permissions to keep resources running, fence, write and take over resources.
+- view: one agreed membership. Its epoch is a number that grows with each view.
 - promise: a node's commitment to self-fence.
-- polled service: a service whose exit is noticed only by its next monitor.
-- headline: a warning from the health check. A banner is a warning from the manager.
 """
 
 from __future__ import annotations
@@ -25,8 +21,9 @@ from quorate.model.promise_summary import summarize_promises
 
 from .client import Connection, run_dir
 
+# what a partition may do; "keep" means keep its resources running
 RIGHTS = ("keep", "fence", "write", "take-over")
-POLLED_MAX = 10  # the most services to name in the "Polled" line
+POLLED_MAX = 10  # A service is polled if only its next monitor notices that it has exited.
 
 
 def query_status(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:
@@ -38,7 +35,9 @@ def query_status(environ: dict[str, str], *, cib: bool = False) -> protocol.Stat
 
 
 def headlines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
-    """Return the headlines: what is down, and what one more failure would take down. Empty if the reply has no CIB."""
+    """Return the health check's warnings about what is down and what one more failure would take down. There are none
+    if the reply has no CIB.
+    """
     from lxml import etree
 
     from .monitor.headlines import headlines
@@ -47,7 +46,7 @@ def headlines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
 
 
 def top_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
-    """Return the headlines and banners that `crm_mon` shows at the top of the status."""
+    """Return the warnings that `crm_mon` shows at the top of the status."""
     from lxml import etree
 
     from .monitor.headlines import top_lines

@@ -1,8 +1,7 @@
-"""Client for the local peer RPC service (called `courier` in the code), through which commands send requests to other
-nodes.
+"""Client for the local peer RPC service, through which commands send requests to other nodes.
 
-Each call sends one request (a `Work`) and waits for one reply, with a timeout. The reply holds one answer for each
-node. A `nodes` argument of None means all nodes.
+Each call sends one request and waits for one reply, with a timeout. The reply holds one answer for each node. A `nodes`
+argument of None means all nodes.
 
 The module also uses these calls to change secrets on all nodes. A secret is a parameter value that is stored on the
 nodes instead of in the CIB. Its `changed_at` field is its version.
@@ -85,10 +84,10 @@ def _secrets_in(answer: peer_requests.NodeAnswer) -> list[Secret]:
 def _find_refusals(
     environ: Mapping[str, str], change: Secret, outcome: peer_requests.PeerAnswers, ask: SendRequest | None
 ) -> dict[str, peer_requests.NodeAnswer]:
-    """Return a refusal for each node that dropped the change.
+    """Return a refusal for each node that did not accept the change.
 
-    A node that reports no change has either dropped it or has the value already (for example after a lost answer), so
-    its secrets are read back to find out which.
+    A node that reports storing nothing has either rejected the change or already has the value (for example because the
+    request was repeated). Its secrets are read back to find out which.
     """
     nodes = tuple(node for node, answer in outcome.answers.items() if not answer.problem and answer.data == _UNCHANGED)
     if not nodes:
@@ -113,7 +112,7 @@ def ask_until_answered(
 ) -> peer_requests.PeerAnswers:
     """Send an idempotent request, and repeat it for nodes whose answer was lost.
 
-    A membership change can lose the answers for work that was done.
+    An answer can get lost during a membership change, even though the node has executed the request.
     """
     send_request = ask or ask_peers
     answers: dict[str, peer_requests.NodeAnswer] = {}

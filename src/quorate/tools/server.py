@@ -72,8 +72,8 @@ def installed_version() -> tuple[int, int]:
 _FINGERPRINT_FILE = os.path.join(_build.installed_directory(), "__init__.py")
 _LOADED_VERSION = (
     installed_version()
-    # The version of the code that is loaded. The supervisor imports this module at startup, and a restarted server is a
-    # fork of the supervisor, so the value also holds after a restart.
+    # The fingerprint of the code that is loaded. The supervisor imports this module at startup, and a restarted server
+    # is a fork of the supervisor, so the value also holds after a restart.
 )
 
 

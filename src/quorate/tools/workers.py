@@ -1,10 +1,11 @@
-"""Runs CPU-heavy calls of the tool server (the resident process that runs commands for clients) in separate processes
-instead of in its threads.
+"""Run the tool server's CPU-heavy calls in separate processes instead of in its threads.
 
-`WorkerPool.start` forks a fork server while the tool server has no threads yet, so that process has everything
-imported. For each call, it receives the request and the caller's connection, and forks a worker that replies on that
-connection. Seconds of scheduling therefore block no other caller, and the work stops when the caller disconnects. The
-fork server exits with the tool server.
+The tool server is the resident process that runs commands for clients. Before it has any threads, `WorkerPool.start`
+forks a helper from it, the fork server, which thus has everything imported.
+
+For each call, the fork server receives the request and the caller's connection, and forks a worker that replies on that
+connection. A scheduler run of several seconds therefore blocks no other caller, and the work stops when the caller
+disconnects. The fork server exits with the tool server.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ import threading
 import traceback
 from collections.abc import Callable
 
-PROCESSES_MAX = 4  # concurrent workers; further calls wait
+PROCESSES_MAX = 4  # further calls wait
 _BODY_BYTES_MAX = 64 * 1024  # a request must fit in one message
 _POLLRDHUP = 0x2000
 

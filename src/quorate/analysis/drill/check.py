@@ -1,8 +1,8 @@
 """Implements `quorate drill --check`, which tests whether each node could start the services, without starting or
 stopping anything.
 
-Each node reports what the services need and what it has, and the reports are compared. A service is a top-level
-resource, and its *parts* are its primitives. A `ReadinessProblem` is a problem that could keep a node from starting a service.
+A service is a top-level resource. Each node reports what the services need and what it has. Comparing the reports
+reveals the problems that could keep a node from starting a service.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
 
     services: tuple[DrilledService, ...]
     nodes: tuple[str, ...]
-    # what each node lacks to start the services; the code calls one such problem a `lack`
+    # what each node lacks to start the services
     problems: tuple[ReadinessProblem, ...] = msgspec.field(name="lacks")
     unchecked: tuple[str, ...] = msgspec.field(name="unseen")  # what could not be inspected, with the node
     at: int  # when the check started, in seconds since the epoch
@@ -82,7 +82,7 @@ def check_readiness(
         else {}
     )
     answers = {node: _without_banned(answer, services) for node, answer in answers.items()}
-    # Ask each node about the things that another node found and that it did not report itself.
+    # Some nodes found things that others did not mention. Ask those other nodes about them.
     follow_ups = {
         node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_questions(answers).items()
     }

@@ -1,7 +1,7 @@
 """Predicts the outage of a drill (a test failover) for `quorate drill`.
 
 It runs the same move or power cut in the simulator, using the recorded durations of the resource agents. A service's
-*home* is the node on which it runs before the drill, and its *parts* are its primitives.
+*home* is the node on which it runs before the drill.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Finds the services that a drill (a test failover) can use, the nodes that may run them, and the reasons not to start
 a drill.
 
-A service is a top-level resource. Its *parts* are its primitives, and its *home* is the node on which it runs before
-the drill.
+A service is a top-level resource. Its *home* is the node on which it runs before the drill.
 """
 
 from __future__ import annotations
@@ -38,9 +37,9 @@ class DrilledService(msgspec.Struct, frozen=True, kw_only=True):
     """A service that a drill can check or move."""
 
     id: str  # the id of the group, clone or primitive
-    parts: tuple[str, ...]  # the ids of its primitives
+    parts: tuple[str, ...]
     nodes: tuple[str, ...]  # the nodes that the configuration allows
-    active: tuple[str, ...]  # the nodes on which it runs
+    active: tuple[str, ...]
     is_clone: bool = False
     is_promotable: bool = False
 
@@ -104,7 +103,7 @@ def current_node(cib: Cib, now: int, service: DrilledService) -> str | None:
 
 
 def intermediate_node(before: Cib, cib: Cib, service: DrilledService, home: str) -> str | None:
-    """Return the node that took over the whole service since the CIB `before` and has already given it back, or None.
+    """Return the node that has taken over the whole service since `earlier_cib` and has already given it back, or None.
 
     This happens if the home node reboots quickly. The operation history keeps only the last action, so the start may no
     longer be in it. But a primitive that was stopped on a node without a failure must have run there.
@@ -246,7 +245,6 @@ def move_objections(
     elif not possible_targets(service, home, cib, now):
         yield f"no other node can run {service.id} at present; `quorate explain {service.id}` says why"
     elif settings is not None:
-        # what the cluster would lose without `home`
         # what the cluster would lose without `home`
         cost = impact_of_leaving(cib, status, settings, (home,), now)
         # the result depends on arbiters (third parties that help to decide quorum), so test which of them answer

@@ -1,8 +1,7 @@
 """Formats the output of `quorate drill`: the result of a readiness check, and the report of a drill (a test failover).
 
-A readiness check compares the nodes without starting anything. Each `ReadinessProblem` in its result could keep a node
-from starting a service. The code and the JSON output call such a problem a `lack`, and its field `said` is its
-localized description.
+A readiness check compares the nodes without starting anything. Each problem that it finds could keep a node from
+starting a service. The problem's field `said` is its localized description.
 
 A drill has two steps: the failover to another node ("take-over"), and the return to the original node.
 """

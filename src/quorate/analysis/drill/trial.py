@@ -1,5 +1,5 @@
 """Runs a drill (a test failover): moves a service to another node, measures the outage that a client sees, and moves it
-back. The class that runs one drill is `Trial`.
+back.
 
 The service's *home* is the node on which it ran before. The whole round trip is a single location constraint
 (`model/cib/detour`), whose rules prefer the target node until a deadline and the home node afterwards. It is committed
@@ -59,9 +59,9 @@ class ProbingClient:
         self._lock = threading.Lock()
         self._stop_event = threading.Event()
         self._answered_at = 0.0  # when the last answer arrived
-        self._is_served = False  # the last probe succeeded
+        self._is_served = False
         self._probe_started_at: float | None = None  # when the probe in flight started
-        self._usual_seconds = 0.0  # the normal duration of a probe
+        self._usual_seconds = 0.0
         self._longest_outage_s = 0.0
         self._thread = threading.Thread(target=self._probe_loop, daemon=True, name="client")
 
@@ -183,7 +183,7 @@ class DrillPlan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Trial:
-    """One drill, which moves a service to another node and back. `report` is called with a line for the user at each
+    """Runs one drill: moves a service to another node and back. `report` is called with a line for the user at each
     step.
     """
 
@@ -302,8 +302,8 @@ class Trial:
         return self._measure_step("take-over", plan.home, node, plan.failover_ms, started_at)
 
     def _verify_service(self) -> str:
-        """Check that the service answers after the move. Return "done" if it does, or else a message that failover
-        alone is not enough.
+        """Check that the service answers after the move. Return "done" if it does, or else a message that it runs but
+        does not answer.
         """
         if self._client is not None:
             if not self._client.is_served():
@@ -353,8 +353,8 @@ class Trial:
     ) -> str:
         """Wait until the service runs on a node that satisfies `is_expected`, and return that node.
 
-        Raises StoppedError after the time limit, or if the service is home again without having run anywhere else since
-        the CIB `before`.
+        Raises `StoppedError` after the time limit, or if the service is home again without having run anywhere else
+        since `earlier_cib`.
         """
         plan = self._plan
         deadline, has_left = _now() + plan.limit_s, False

@@ -1,15 +1,12 @@
 """Extracts the facts about incidents from one node's recording, for `quorate explain`.
 
-Terms:
-- manager: a node's main cluster daemon.
-- engine: the group communication layer, which has the role of Corosync.
-- view: a membership, as the engine reports it.
-- recording: the log of all inputs of a node's manager. It consists of *segments* (files). Each segment has a header
-  (`opening`) with a *checkpoint*, a saved state of the manager. The code calls one recorded input a `moment`.
-- `Fact`: one relevant event, such as a lost node or a fencing.
+A *recording* is the log of all inputs of a node's manager (the main cluster daemon). It consists of *segments* (files),
+and each segment's header has a *checkpoint*, a saved state of the manager. A `Fact` is one relevant event, such as a
+lost node or a fencing.
 
-The facts come from the entries of the replicated log, and from the views and link states that the engine reports. Every
-member receives all log entries, so the recording of any node that was present covers all nodes.
+The facts come from the entries of the replicated log, and from the *views* (memberships) and link states that the
+*engine* reports. The engine is the group communication layer, which has the role of Corosync. Every member receives all
+log entries, so the recording of any node that was present covers all nodes.
 """
 
 from __future__ import annotations
@@ -220,8 +217,10 @@ class FactReader:
             yield from facts_of(at, message, {str(number): name for number, name in self._node_names.items()})
 
     def _on_hello(self, at: int, message: entries.Hello) -> Iterator[Fact]:
-        """Handle the message with which a node's manager introduces itself. If it has the boot id that a device
-        confirmed as fenced, the node never went down.
+        """Handle the message with which a node's manager introduces itself.
+
+        A node gets a new boot id when it reboots. So if the message has a boot id that a device confirmed as fenced,
+        the node never went down.
         """
         self._node_names[message.node_id] = message.node
         previous_boot = self._boot_ids.get(message.node)
@@ -250,14 +249,14 @@ class FactReader:
     def _on_change(self, at: int, message: entries.Change) -> Iterator[Fact]:
         """Apply a change to the CIB, and yield the new configuration as a fact.
 
-        The caller yields the fact about the change itself after this one. With that order, a stop that the change
-        requests does not count as an outage.
+        The caller then yields a second fact, about the change itself. The new configuration comes first so that a stop
+        that the change requests does not count as an outage.
         """
         if self._cib is None:
             return
         if message.kind == "patch" and (source := _source_version(message.xml)) is not None:
             self._cib.version = source  # the version also depends on the status, which is not tracked here
-        if not apply_stored_change(self._cib, message):
+        if not apply_stored_change(self._cib, message):  # it returns the error, if any
             yield self._configuration_fact(self._cib, at, with_placements=False)
 
 

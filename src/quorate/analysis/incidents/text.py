@@ -3,13 +3,11 @@
 The output says whether the incident is over. It then has a timeline with one line per step, the outages, and a one-line
 summary of the chain of events.
 
-Terms:
-- `Fact`: one event, taken from the recording of one node's inputs. Its field `why` is the reason or another detail as
-  text, and `by` is the user, node or fence device that acted.
-- incident: a chain of related facts.
-- outage (`Interruption`): a period in which a service did not run. `since` is when the service was last known to work,
-  `noticed` is when it was first known to be down, and `until` is when the outage ended (None if it has not).
-- promise: a node's guarantee to stop its services or self-fence within a known time after it loses contact.
+An incident is a chain of related facts. A `Fact` is one event from the recording of a node's inputs. An `Interruption`
+is an outage of a service. The outage began between the time when the service was last known to work and the time when
+its failure was noticed, so its length may be shown as a range.
+
+A node's *promise* is its guarantee to stop its services or self-fence within a known time after it loses contact.
 """
 
 from __future__ import annotations
@@ -41,7 +39,7 @@ _PAST_TENSE = {
     "migrate_to": "left by migration",
     "migrate_from": "came by migration",
 }
-# the text for each kind of event by which a node notices at once that a service has failed
+# the text for each kind of event that tells a node, before the next monitor, that a service has failed
 _EVENT_TEMPLATES = {
     "process": "a process of {resource} ended on {node}",
     "unit": "the systemd unit {name} of {resource} ended on {node}",
@@ -146,8 +144,9 @@ def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
 
 
 def _without_unused_delay(fact: Fact, incident: Incident) -> Fact:
-    """Return a fencing fact without its fencing delay if the node was fenced before the delay ended. In that case the
-    delay did not hold anything up, so the timeline should not mention it.
+    """Return a fencing fact without its fencing delay if the node was fenced before the delay ended.
+
+    In that case the delay did not hold anything up, so the timeline should not mention it.
     """
     if fact.kind is not FactKind.FENCING:
         return fact
@@ -244,7 +243,9 @@ def _format_stop_cause(fact: Fact) -> str:
 
 
 def _format_pending_actions(fact: Fact, timeline: Sequence[Fact]) -> str:
-    """Name the actions that were in flight on a node when it got a signal or was lost. One of them may be the cause."""
+    """Name the actions that were in flight on a node when it got a signal or was lost. One of those actions may be the
+    cause.
+    """
     if fact.signal is None and fact.kind is not FactKind.LOST:
         return ""
     pending_actions: dict[tuple[str, str], None] = {}
@@ -321,7 +322,7 @@ def _format_outages(interruptions: Sequence[Interruption]) -> Iterator[str]:
 def _summary_clauses(incident: Incident) -> Iterator[str]:
     """Yield the chain of causes in brief, without duplicates, and then where the services ended up."""
     clauses: dict[str, None] = {}
-    fence_targets: set[str] = set()  # their loss is a result of the fencing
+    fence_targets: set[str] = set()  # the loss of these nodes is a result of their fencing
     timeline = incident.timeline
     for fact in timeline:
         if fact.kind is FactKind.FENCING:

@@ -1,8 +1,8 @@
 """Simulated resource agents for `quorate prove`. They work with any configuration, and each action takes its known
 duration.
 
-The internals of an agent are not simulated. `injected_faults` determines which action of which resource on which node
-fails or hangs.
+The internals of an agent are not simulated. An action fails or hangs if a fault was injected for it, or if it needs an
+external host that does not answer.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class ConfiguredAgents(SimulatedAgents):
     def __init__(
         self, between: Callable[[int, int], int], services: Mapping[str, ProvedService], times: ActionDurations
     ) -> None:
-        """Create the agents. `between(low, high)` returns a random integer in that range."""
+        """Create the agents. The first argument returns a random integer between two bounds."""
         super().__init__(between)
         self._services = services
         self._times = times
@@ -105,9 +105,9 @@ class ConfiguredAgents(SimulatedAgents):
         return service.agent if service is not None else ""
 
     def _dependency_fault(self, node: str, resource: str, operation: str, instance: RunningService | None) -> str:
-        """Return HANGS if the action hangs because an external host does not answer, or else "".
+        """Return `HANGS` if the action hangs because an external host does not answer, or else "".
 
-        Without its server, a file system can be neither monitored nor unmounted.
+        For example, a network file system can be neither monitored nor unmounted without its server.
         """
         service = self._services.get(resource)
         if service is None or not service.required_hosts or not self.is_dependency_down(node, service):

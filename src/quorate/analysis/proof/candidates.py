@@ -1,19 +1,15 @@
 """Proposes candidate remedies for a fault that ends badly in `quorate prove`, which simulates faults on a cluster's own
 configuration.
 
-Terms:
-- `Verdict`: the outcome of one simulated fault.
-- `Proof`: the verdicts of all faults.
-- candidate: a change that may help, as lines that an administrator would type. It is only a guess: the module
-  `remedies` simulates it to find out whether it helps.
-- arbiter: a third party, such as a quorum disk, that decides which partition may continue.
-- promise: a node's guarantee to self-fence within a known time after it loses contact.
+A `Verdict` is the outcome of one simulated fault, and a `Proof` holds the verdicts of all faults. A candidate is only a
+guess, written as lines that an administrator would type. The module `remedies` simulates it to find out whether it
+helps.
 
-The most likely candidates come first.
+The simulation would accept some harmful changes, because it does not know what one service needs from another, or that
+a machine has two power supplies. So this module must never propose a change that lets a service run without its data,
+or that fences a node with one device where two are configured.
 
-The simulation does not know what one service needs from another, or that a machine has two power supplies, so it would
-not reject a candidate that ignores this. Therefore no candidate may let a service run without its data, or fence a node
-with one device where two are configured.
+An *arbiter* is a third party, such as a quorum disk, that decides which partition may continue.
 """
 
 from __future__ import annotations
@@ -64,7 +60,7 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     # shown to the user; the `crm` commands among them are executed in the simulation
     lines: tuple[str, ...]
     simulated_commands: tuple[str, ...] = ()  # the commands to execute instead, if `lines` has placeholders
-    settings: Settings | None = None  # the contents of quorate.toml after the other lines are applied
+    settings: Settings | None = None  # the new contents of quorate.toml, if the candidate changes that file
     cleaned_resource: str = ""  # a resource whose failures are cleared
     repaired_devices: tuple[str, ...] = ()  # fence devices that work afterwards
 
@@ -142,8 +138,8 @@ def candidates_for(verdict: Verdict, inputs: Inputs, proof: Proof) -> Iterator[C
 def _fence_race_candidates(cib: Cib) -> Iterator[Candidate]:
     """Yield fencing delays for two nodes that fence each other.
 
-    One node must wait longer than a fence device needs to act. A device's own delay overrides the cluster's, so it is
-    removed.
+    One node must wait longer than a fence device needs to act. A device's own delay would override the cluster's, so
+    the candidates also delete the devices' delays.
     """
     delay_removals = [
         f"resource param {device.id} delete {name}"
@@ -184,7 +180,8 @@ def _fencing_candidates(verdict: Verdict, cib: Cib, settings: Settings) -> Itera
 def watchdog_candidate(inputs: Inputs) -> Candidate | None:
     """Return the candidate that gives the nodes watchdogs.
 
-    Return None if the nodes already have watchdogs, or if no node would make a promise to self-fence even with one.
+    Return None if the nodes already have watchdogs, or if even with one no node would guarantee to self-fence within a
+    known time after it loses contact.
     """
     settings = inputs.settings
     new_settings = msgspec.structs.replace(
@@ -223,8 +220,9 @@ def _host_list_candidates(devices: tuple[Device, ...], names: tuple[str, ...]) -
 def _quorum_disk_candidates(
     devices: tuple[Device, ...], settings: Settings, enable_commands: tuple[str, ...]
 ) -> Iterator[Candidate]:
-    """If the cluster has an SBD disk, propose a quorum disk for the same purpose. quorate reads the poison pills on a
-    quorum disk, but not those of SBD.
+    """If the cluster has an SBD disk, propose a quorum disk for the same purpose.
+
+    quorate reads the poison pills on a quorum disk, but not those of SBD.
     """
     if not any(device.agent in SBD_AGENTS for device in devices) or any(
         arbiter.kind == "disk" for arbiter in settings.arbiters

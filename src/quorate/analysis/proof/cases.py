@@ -1,15 +1,12 @@
 """Generates the fault cases that `quorate prove` simulates: each single fault of nodes, networks, fence devices,
 arbiters and services, and common double faults.
 
-Terms:
-- arbiter: a third party, such as a quorum disk, that decides which partition may continue.
-- manager, engine: a node's main cluster daemon, and its membership and messaging process.
-- double fault: two faults at once. Typically a node is lost together with the device that should fence it, or with the
-  arbiter that should decide.
+An *arbiter* is a third party, such as a quorum disk, that decides which partition may continue. In a typical double
+fault, a node is lost together with its fence device or with an arbiter. The *manager* is a node's main cluster daemon,
+and the *engine* is its membership and messaging process.
 
 The generic faults come from `simulation/faults`. Faults of the user's own networks, devices and hosts are methods of
-`ProvedCluster`, the simulated cluster. Its `watch` measures the outages from the call of `watch.begin()`. The codes
-"proving.*" select the descriptions in `model/words/english/proving`.
+the simulated cluster. The texts for the message codes "proving.*" are in `model/words/english/proving`.
 """
 
 from __future__ import annotations
@@ -47,7 +44,7 @@ from .networks import UNKNOWN_NETWORK, NetworkSegment
 from .proved_cluster import ProvedCluster
 
 Injector = Callable[[ProvedCluster], None]  # injects a fault into the cluster
-# how many runs, each with its own seed, a fencing race and a one-way cut get
+# the number of runs, each with its own seed, for a fencing race and for a one-way cut
 RACE_SEEDS, ONE_WAY_SEEDS = 8, 4
 MANY_SERVICES = 15  # with more services than this, the death of each is simulated only once
 SLOW_WRITE_NS = (SECOND, 4 * SECOND)  # the range of the duration of each write to a slow disk
@@ -62,15 +59,16 @@ class Case(msgspec.Struct, frozen=True, kw_only=True):
     description: Sentence  # the localized description
     inject: Injector  # injects the fault, at once or soon after (`ServiceWatch.fault_started_at`)
     id: str = ""  # "c1", "c2", ..., or "c1-c2" for a pair of faults; `quorate prove --show` takes it
-    # identifies the same case under another configuration; if it is "", `all_cases` uses the text of the description
+    # A key that identifies the same case under another configuration. `all_cases` replaces "" with the text of the
+    # description.
     key: str = ""
     # the category of the fault, such as "node", "network", "device", "service" or "planned" (standby)
     kind: str
     downed_nodes: tuple[str, ...] = ()  # the nodes that the fault itself takes down
     isolated_node: str = ""  # a node that becomes unreachable
     service: str = ""  # the service that fails
-    fault_count: int = 1  # the number of independent faults
-    seeds: int = 2  # how often it is simulated; more often if two partitions race
+    fault_count: int = 1
+    seeds: int = 2  # the number of runs; higher if two partitions race
 
     @property
     def text(self) -> str:
@@ -132,7 +130,7 @@ def _injector_for(fault: Fault) -> Injector:
 
 
 def _immediate_injector(action: Injector) -> Injector:
-    """Return an injector that marks the start of the fault and runs `action` at once."""
+    """Return an injector that starts the measurement of outages and runs `action` at once."""
 
     def inject(cluster: ProvedCluster) -> None:
         cluster.watch.begin()

@@ -32,7 +32,7 @@ class _Child(msgspec.Struct):
 def run_forked(work_items: Iterable[Work], jobs: int) -> Iterator[tuple[int, bytes]]:
     """Run each work item in a child process, `jobs` at a time. Yield (index in `work_items`, result) as each finishes.
 
-    Raises WorkFailed.
+    Raises `WorkFailed`.
     """
     pending_items = enumerate(work_items)
     gc.collect()

@@ -25,9 +25,9 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, parse_digits
 
 _CLONE_TAGS = ("clone", "master")
-# Agents whose failure raises no event, so that only the next monitor notices it. (An event is the exit of a process, or
-# the removal of an address or a mount.) These agents have no process, address or mount of their own, or another daemon
-# starts their processes.
+# A node can notice a failure at once through an event: the exit of a process, or the removal of an address or a mount.
+# These agents raise no event, so only the next monitor notices their failure. They have no process, address or mount of
+# their own, or another daemon starts their processes.
 AGENTS_WITHOUT_EVENTS = frozenset((
     "Dummy", "Stateful", "Delay", "ping", "pingd", "SysInfo", "SystemHealth", "HealthCPU", "HealthIOWait", "HealthSMART", "attribute",
     "docker", "VirtualDomain", "LVM", "LVM-activate", "drbd", "mdraid", "Raid1", "makeRAID", "iSCSITarget", "iSCSILogicalUnit", "exportfs",

@@ -35,18 +35,16 @@ from . import shifted_status
 from .configured import services, template_of
 from .times import MeasuredDurations, recorded_times
 
-# A fence device is *broken* if its configuration looks fine, but its agent does not exist or it has failed to start on
-# every node. The simulated cluster never relies on an agent that it cannot run. So a broken device is marked by
-# renaming its agent to one that does not exist.
+# A fence device is *broken* if its configuration looks fine, but its agent does not exist or the device has failed to
+# start on every node. To keep the simulated cluster from relying on such a device, its agent is renamed to one that
+# does not exist.
 
 
 BROKEN_AGENT_PREFIX = "powerless/"  # a prefix that turns the name of an agent into one that does not exist
 
 
 class BrokenDevices(msgspec.Struct, frozen=True, kw_only=True):
-    """Fence devices that cannot fence, all for the same reason. `text` gives the reason, and `remedy` says how to fix
-    it.
-    """
+    """Fence devices that cannot fence, all for the same reason."""
 
     devices: tuple[str, ...]
     text: str
@@ -58,7 +56,8 @@ def mark_broken_devices(
 ) -> tuple[Cib, tuple[BrokenDevices, ...]]:
     """Return the configuration with its broken fence devices marked, and the list of those devices.
 
-    `is_local_cluster` means that this machine is a node of the cluster, so that the other nodes have the same agents.
+    `is_local_cluster` means that this machine is a node of the cluster. An agent that is missing here is then taken to
+    be missing on the other nodes too.
     """
     devices_by_missing_agent: dict[str, list[str]] = {}
     failed_devices: list[str] = []
@@ -327,7 +326,7 @@ def without_unsupported(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
     was removed.
     """
     copy = cib.copy()
-    removed: dict[str, str] = {}  # id -> description
+    removed: dict[str, str] = {}  # by the id of the removed resource
     for element in [
         bundle
         for bundle in copy.configuration.iter("bundle")

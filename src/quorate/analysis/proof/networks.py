@@ -1,4 +1,4 @@
-"""Groups what fails together, for the fault simulation of `quorate prove`.
+"""Works out which things fail together with a network, for the fault simulation of `quorate prove`.
 
 Heartbeat links, arbiters (third parties that help to decide quorum), fence devices and other hosts in one network are
 assumed to be behind one switch. The cabling is unknown, so networks are inferred from addresses, as /24 (IPv6: /64). A
@@ -72,7 +72,7 @@ def network_segments(
 
 def hosts_of(arbiter: Arbiter) -> tuple[str, ...]:
     """Return the host names and addresses at which an arbiter is reached over a network."""
-    # these do not use the network, or only delay failover
+    # such arbiters only delay failover, or do not use the network
     if arbiter.nature is Nature.POSTPONE or arbiter.kind in ("disk", "command"):
         return ()
     if arbiter.kind == "reference":  # this kind of arbiter is a list of addresses that must answer

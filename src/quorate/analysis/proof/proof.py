@@ -26,7 +26,7 @@ from .runs import CaseRun, KnownIdleStates, Placement, baseline_result, decode_r
 from .times import MeasuredDurations, SlowAction, slow_actions
 from .verdicts import Verdict, build_verdict
 
-# the text and key of the verdict on services that are down although nothing has failed
+# the key of the verdict about services that are down although nothing has failed
 NO_FAULT = "without any fault"
 
 
@@ -77,7 +77,7 @@ def prove(
     """Simulate the faults on a cluster, and return a verdict for each.
 
     `select` chooses the cases to simulate. `seeds` limits the number of runs per case. With `in_pairs`, pairs of faults
-    are simulated instead.
+    are simulated instead of single ones.
     """
     cluster, _ = form_cluster(settings, cib, recorded_durations)
     service_names = tuple(cluster.services)
@@ -90,8 +90,9 @@ def prove(
     )
     work_items = [(fault, seed) for fault in selected_cases for seed in range(1, min(seeds, fault.seeds) + 1)]
     runs: dict[str, list[CaseRun]] = {fault.id: [] for fault in selected_cases}
-    # A cache that shortens later runs: for each state of an idle cluster that waits for fenced nodes to boot, where the
-    # services end up. Each child process sees the entries that exist when it is forked.
+    # A cache that shortens later runs. Many runs reach the same state, in which the cluster is idle and waits for
+    # fenced nodes to boot. The cache maps such a state to where the services end up. Each child process sees the
+    # entries that exist when it is forked.
     known_idle_states: dict[str, Placement] = {}
     for index, data in run_forked(
         [_make_work_item(cluster, *work, known_idle_states) for work in work_items], jobs or cpu_count()

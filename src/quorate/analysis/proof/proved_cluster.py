@@ -1,19 +1,15 @@
 """The simulated cluster for `quorate prove`, built from one quorate.toml and one CIB, with everything around it that
 can fail.
 
-Besides the nodes, it models:
-- the networks through which links, arbiters, fence devices and other hosts are reached;
-- the fence devices, and the machines that each controls;
-- the watchdogs;
-- the tickets, failures and node attributes in the CIB's status section.
+Besides the nodes, it models the networks, the fence devices, the watchdogs, and the tickets, failures and node
+attributes in the CIB's status section.
 
 Terms:
-- arbiter: a third party, such as a quorum disk, that helps to decide which partition may continue. It either has votes
-  or can veto.
+- arbiter: a third party, such as a quorum disk, that helps to decide which partition may continue, by votes or by a
+  veto.
 - manager: a node's main cluster daemon. Its `situation` is what it knows about the membership (the *view*), the DC and
   quorum.
 - feeder: the process that feeds a node's watchdog.
-- promise: a node's guarantee to self-fence within a known time after it loses contact.
 - world: the simulator's virtual clock and event queue.
 """
 
@@ -116,6 +112,7 @@ class ProvedCluster(SimulatedCluster):
         self.broken_devices: set[str] = set()  # fence devices; used only for membership tests
         self.broken_arbiters: set[str] = set()  # used only for membership tests
         self.longest_stop_ms = longest_stop_ms(cib)
+        # each node's guarantee to self-fence within a known time after it loses contact
         promises = planned_promises(settings, cib, options_at(cib, 0))
         # the longest time from the loss of a node until its services may start elsewhere without a fence device
         self.failover_ms = max((entry.failover_ms for entry in promises), default=0)
@@ -164,8 +161,9 @@ class ProvedCluster(SimulatedCluster):
                     self.network.cut(a.id, b.id, link.name)
 
     def form(self) -> bool:
-        """Boot all nodes, and return whether the cluster has become idle. A service that does not run then is down even
-        without a fault.
+        """Boot all nodes, and return whether the cluster has become idle.
+
+        Any service that does not run afterwards is down even without a fault.
         """
         for node in self.nodes.values():
             node.boot()
@@ -408,8 +406,8 @@ class ProvedCluster(SimulatedCluster):
     def _can_fence(self, device: Device, machine: SimulatedNode) -> bool:
         """Return whether the device can fence the machine.
 
-        Only a live node reads a poison pill on the quorum disk. Silence proves that a node is off only if it has a
-        watchdog.
+        Any device can, except the quorum disk. That works only if the node is alive and reads its poison pill, or if
+        the node has a watchdog, so that its silence proves that it is off.
         """
         if device.agent != DISK_AGENT:
             return True
@@ -429,8 +427,9 @@ class ProvedCluster(SimulatedCluster):
         return disk_timing.pill_wait_ms(disk_timing.death_ms(times), times.drift_ppm) * MILLISECOND
 
     def _is_disk_healthy(self, node: SimulatedNode) -> bool:
-        """Return whether a node can read the quorum disk or is in a majority. If neither is true, the node's quorum
-        disk process stops the watchdog from being fed.
+        """Return whether a node can read the quorum disk or is in a majority.
+
+        If neither is true, the node's watchdog is no longer fed.
         """
         if not any(
             model.arbiter.kind == "disk" and node.name in model.cut_off_nodes for model in self.arbiters.models.values()

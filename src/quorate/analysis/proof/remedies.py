@@ -34,7 +34,7 @@ from .proved_cluster import initial_cib
 from .shifted_status import fail_counts, remove_element
 from .verdicts import FaultOutcome, Verdict
 
-TRIALS_MAX = 24  # the total number of configurations to simulate
+TRIALS_MAX = 24  # in total, over all faults
 SIMILAR_FAULTS_MAX = 32  # the number of similar faults against which a candidate is tested
 
 
@@ -132,7 +132,7 @@ def _symptoms(verdict: Verdict, proof: Proof) -> object:
     """Return a key that is equal for verdicts that the same remedy is likely to cure."""
     run = verdict.worst_run
     if is_unmonitored(verdict, proof):
-        return verdict.fault_count, verdict.outcome, "unseen"
+        return verdict.fault_count, verdict.outcome, "unseen"  # the failure goes unnoticed
     failed_service = (
         verdict.service if not run.pending_fence_targets and verdict.outcome < FaultOutcome.ALL_DOWN else ""
     )
@@ -160,8 +160,8 @@ def is_avoidable(verdict: Verdict, proof: Proof) -> bool:
     """Return whether another configuration could avoid the bad outcome of a verdict.
 
     A fault always causes some outage, so an outage counts as avoidable only if the configuration makes it worse. The
-    loss of a node together with its fence device is not avoidable either: only a watchdog helps then
-    (`_watchdog_remedies`).
+    loss of a node together with its fence device does not count as avoidable. Only a watchdog helps then, and
+    `_watchdog_remedies` handles that case.
     """
     if verdict.outcome is FaultOutcome.AT_RISK:
         return True
@@ -186,25 +186,24 @@ def is_avoidable(verdict: Verdict, proof: Proof) -> bool:
     )
 
 
-# The message codes that describe the faults whose outage no configuration shortens. In order: one network fails; all
-# heartbeat links fail; all networks fail; a fence device or an arbiter fails; such a device fails while a node loses
-# power; an action fails after a service has died; an action times out after a service has died.
+# The message codes of the faults whose outage no configuration shortens.
 _INHERENT_FAILURE_CODES = frozenset(
     {
-        "proving.place-fails",
-        "proving.links-fail",
-        "proving.networks-fail",
-        "proving.fails",
-        "proving.power-and",
-        "proving.dies-fails",
-        "proving.dies-late",
+        "proving.place-fails",  # one network fails
+        "proving.links-fail",  # all heartbeat links fail
+        "proving.networks-fail",  # all networks fail
+        "proving.fails",  # a fence device or an arbiter fails
+        "proving.power-and",  # such a device fails while a node loses power
+        "proving.dies-fails",  # an action fails after a service has died
+        "proving.dies-late",  # an action times out after a service has died
     }
 )
 
 
 def _is_inherent_failure(fault: Sentence) -> bool:
-    """Return whether the fault is the failure of an action, or of something that the cluster needs. No configuration
-    shortens that outage.
+    """Return whether the described fault is the failure of an action, or of something that the cluster needs.
+
+    No configuration shortens the resulting outage. For a pair of faults, the second one decides.
     """
     second = fault.fields.get("second")
     return _is_inherent_failure(second) if isinstance(second, Sentence) else fault.code in _INHERENT_FAILURE_CODES
@@ -238,7 +237,7 @@ def _helps(verdict: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
 def _simulate(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: int) -> dict[str, Cost]:
     """Return the costs of the faults with a candidate applied, by their keys.
 
-    The result is empty if its commands fail, or if some of the faults cannot be simulated.
+    The result is empty if the candidate's commands fail, or if some of the faults cannot be simulated.
     """
 
     def work() -> bytes:

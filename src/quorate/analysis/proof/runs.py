@@ -1,14 +1,10 @@
-"""Performs one run of `quorate prove`: injects a fault (a `Case`) into a simulated cluster that has already formed, and
-watches until the cluster has recovered or nothing more will change. The result is a `CaseRun`.
+"""Performs one run of `quorate prove`: injects a fault into a simulated cluster that has already formed, and watches
+until the cluster has recovered or nothing more will change. The result is a `CaseRun`.
 
-Terms:
-- A service *serves* while it is available to clients. `cluster.watch` tracks this.
-- A run is *traced* if its timeline is recorded for the user.
-- idle state: the state of a cluster in which all services serve again, and which only waits for fenced nodes to boot.
-  What follows an idle state is simulated once and then reused (see `IdleState`).
-- manager: a node's main cluster daemon.
-- arbiter: a third party that helps to decide which partition continues. One of the kind `delay` only postpones
-  failover.
+A service *serves* while it is available to clients. A node's *manager* is its main cluster daemon.
+
+Many runs reach an *idle state*: all services serve again, and the cluster only waits for fenced nodes to boot. To save
+time, what follows each idle state is simulated once and then reused.
 """
 
 from __future__ import annotations
@@ -54,9 +50,7 @@ class TimelineEntry(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TimelineRecorder(Observer):
-    """Collects the timeline of a run in `lines`, from the start of the fault. A node's repeated reports are recorded
-    only once.
-    """
+    """Collects the timeline of a run, from the start of the fault. A node's repeated reports are recorded only once."""
 
     def __init__(self, cluster: ProvedCluster) -> None:
         self._cluster = cluster
@@ -95,8 +89,8 @@ class TimelineRecorder(Observer):
         self._record(node, "has lost power")
 
 
-# The minimum wait after a service or a node has come or gone. Within this time the cluster notices a fault, and a node
-# that boots alone begins to act.
+# The minimum wait after a service has started or stopped, or a node has booted or lost power. Within this time the
+# cluster notices a fault, and a node that boots alone begins to act.
 SETTLE_MIN_NS = 15 * SECOND
 QUIET_NS = 75 * SECOND  # if no service has started or stopped for this long, nothing more will change
 OBSERVATION_NS = 600 * SECOND  # the limit for a whole run, to which the configuration's own waits are added
@@ -117,11 +111,11 @@ class CaseRun(msgspec.Struct, kw_only=True):
     )  # the nodes on which each service serves at the end
     down: tuple[str, ...] = ()  # services that do not serve at the end
     disabled: tuple[str, ...] = msgspec.field(default=(), name="off")  # services that are stopped on purpose
-    # the nodes that ran a service at the same time, although only one may
+    # service -> the nodes that ran it at the same time, although only one may
     duplicate_owners: dict[str, tuple[str, ...]] = msgspec.field(default={}, name="owners")
     # node -> the node that fenced it; without the nodes that the fault itself took down
     fenced: dict[str, str] = {}
-    self_fenced: tuple[str, ...] = msgspec.field(default=(), name="struck")  # nodes that have self-fenced
+    self_fenced: tuple[str, ...] = msgspec.field(default=(), name="struck")
     # node -> the fence device that cut its power although another node was the target
     wrongly_fenced: dict[str, str] = msgspec.field(default={}, name="astray")
     # service -> the node that refused to start it, because a lost node might still be running it
@@ -140,10 +134,11 @@ class CaseRun(msgspec.Struct, kw_only=True):
     problem: str = ""  # why the case could not be simulated
     idle_state_name: str = msgspec.field(
         default="", name="rest"
-    )  # the name of the `IdleState` from which fenced nodes came back without causing an outage
+    )  # the `IdleState` from which fenced nodes came back without causing an outage
     digest: int = 0  # a hash of the simulator's run, which is equal for identical runs
-    timeline: tuple[TimelineEntry, ...] = msgspec.field(default=(), name="story")  # the timeline, if the run was traced
-    # the periods in which services served and nodes were off, if the run was traced
+    # empty unless it was asked for
+    timeline: tuple[TimelineEntry, ...] = msgspec.field(default=(), name="story")
+    # the periods in which services served and nodes were off; recorded together with the timeline
     spans: tuple[Span, ...] = ()
 
 
@@ -159,8 +154,7 @@ def simulate_case(
 ) -> CaseRun:
     """Simulate one case with one seed. The cluster cannot be reused afterwards.
 
-    With `traced`, the timeline is recorded. `known_states` has the idle states from which the rest of a run need not be
-    simulated again.
+    The run is cut short if it reaches one of the known idle states, because the rest has been simulated before.
     """
     run, recorder, idle_state = CaseRun(seed=seed), TimelineRecorder(cluster), None
     if traced:
@@ -175,7 +169,8 @@ def simulate_case(
     except Exception as error:  # a bug in quorate, reported with its location
         run.problem = format_violation(error)
     run.digest = cluster.world.digest
-    if idle_state is not None and not traced:  # the result is the same whether or not the nodes' return was simulated
+    # Make the result the same whether or not the nodes' return was simulated.
+    if idle_state is not None and not traced:
         run.idle_state_name, run.digest = idle_state.name, idle_state.digest
         run.placement = (known_states or {}).get(idle_state.name, run.placement)
     if traced:
@@ -255,7 +250,10 @@ def _run_to_end(
 
 
 def _postponed_ns(cluster: ProvedCluster) -> int:
-    """Return the longest time by which a `delay` arbiter postpones failover."""
+    """Return the longest time by which a `delay` arbiter postpones failover.
+
+    An arbiter is a third party that helps to decide which partition continues. This kind only makes the cluster wait.
+    """
     delays_ms = [
         arbiter.int_option("takeover_ms")
         for arbiter in cluster.settings.arbiters
@@ -362,8 +360,8 @@ def _anti_colocations(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[c
 
 # An optimization. After many faults, the cluster becomes idle and then only waits for its fenced nodes to boot. The
 # same idle state always leads to the same result, so the return of the nodes is simulated once for each state, and not
-# after each fault. The name of an `IdleState` is a hash of everything that determines that result. If anything is
-# unusual apart from the absent nodes, the state has no name, and the run is simulated to its end.
+# after each fault. A state is identified by a hash of everything that determines that result. If anything is unusual
+# apart from the absent nodes, the state gets no hash, and the run is simulated to its end.
 
 
 Placement = dict[str, tuple[str, ...]]
@@ -378,7 +376,7 @@ _FAILURE_TIME_PREFIX = "last-failure-"
 class IdleState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of an idle cluster that is waiting for fenced nodes to come back."""
 
-    name: str  # a hash of the state; "" if the result must not be reused
+    name: str  # "" if the result must not be reused
     digest: int  # the digest of the run so far
     outage_counts: dict[str, int]  # the number of outages of each service
     outage_ns: dict[str, int]  # the total outage of each service, in nanoseconds
@@ -412,7 +410,7 @@ def is_waiting_for_boot(cluster: ProvedCluster) -> bool:
 
 
 def _state_name(cluster: ProvedCluster) -> str:
-    """Return a digest of the cluster's state, or "" if something else has failed or may still fail."""
+    """Return a hash of the cluster's state, or "" if something else has failed or may still fail."""
     has_other_faults = (
         cluster.remotes
         or cluster.network.has_cuts()
@@ -437,7 +435,7 @@ def _state_name(cluster: ProvedCluster) -> str:
     cloned_services = {
         name for name, service in cluster.services.items() if service.serving_mode is not ServingMode.ONE
     }
-    # These services start again on a node that comes back.
+    # Only faults of cloned services matter, because those services start again on a node that comes back.
     agent_faults = sorted(key for key in cluster.configured_agents.injected_faults if key[1] in cloned_services)
     disk_delays_ns = [node.machine.disk.delay_ns for node in nodes]
     description = repr(

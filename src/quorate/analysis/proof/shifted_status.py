@@ -1,7 +1,7 @@
-"""Freezes the time-dependent parts of a CIB at one moment for `quorate prove`, because the date in the simulated
-cluster is always the same.
+"""Freezes the time-dependent parts of a CIB at one moment for `quorate prove`.
 
-Date rules are evaluated here, and expired failures are removed.
+The simulated cluster always runs at the same fixed date, so it would judge them wrongly. Therefore date rules are
+evaluated here, and expired failures are removed.
 """
 
 from __future__ import annotations
@@ -20,8 +20,9 @@ _ALWAYS, _NEVER = "2999-01-01", "1970-01-02"
 
 
 def freeze_at(cib: Cib, now: int) -> Cib:
-    """Return a copy of the CIB as of `now`. That is wall-clock seconds, and should be a `LocalTime` if there are date
-    rules.
+    """Return a copy of the CIB as of `now`.
+
+    `now` is in wall-clock seconds, and should be a `LocalTime` if there are date rules.
     """
     copy = cib.copy()
     for pair in _expired_failures(copy, now):

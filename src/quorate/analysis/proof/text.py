@@ -1,16 +1,11 @@
 """Formats the result of `quorate prove` as text.
 
-Terms:
-- `Proof`: the whole result, with one `Verdict` (outcome) for each simulated fault.
-- A verdict is *grave* if services do not recover by themselves, or run twice.
-- cause (`ExplainedCause`): one of the scheduler's reasons why a service does not run.
-- promise: a node's guarantee to self-fence within a known time after it loses contact.
-- store: the built-in two-node key-value store.
-- `Said`: a localized message, or a plain string. `say` builds such a message from its code (the texts of "proving.*"
-  are in `model/words/english/proving`), and `in_words` formats it.
+A `Proof` has one `Verdict` (outcome) for each simulated fault. A verdict is *grave* if services do not recover by
+themselves, or run twice. Grave verdicts come first, with one line per cause, and with the remedy if one was found. The
+longest outage of each kind of fault follows.
 
-Grave verdicts come first, with one line per cause, and with the remedy if one was found. The longest outage of each
-kind of fault follows.
+`say` builds a localized message from its code, and `in_words` formats it. The texts of "proving.*" are in
+`model/words/english/proving`. `Said` is such a message or a plain string.
 """
 
 from __future__ import annotations
@@ -36,15 +31,16 @@ LABEL_WIDTH, WIDTH_MIN, WIDTH_MAX = (
     12,
     40,
     72,
-)  # column widths: the label, and the minimum and maximum for the fault's text
+)  # column widths
 ROWS_MAX = 10  # for each grave outcome
 NAMES_MAX = 8
 REASONS_MAX = 3
 NOTHING_SIMULATED = "no fault was simulated, because no service runs: fix that first, then prove again"
 AS_ABOVE = "the same as above"
 ALWAYS_LEFT_OUT = "what agents do inside"  # always listed under "Not simulated"
-# Causes that are shown before others. "undefended" means that, with neither fencing nor an arbiter (a third party that
-# decides between partitions), the service could run on two nodes at once.
+# The scheduler's reasons (*causes*) why a service does not run, by kind. These are shown before others. "undefended"
+# means that the service could run on two nodes at once, because there is neither fencing nor an arbiter (a third party
+# that decides between partitions).
 _PRIMARY_CAUSES = ("undefended", "fencing", "quorum", "ticket", "standby")
 # the service depends on another resource; uninformative if that one is down too
 _DEPENDENCY_CAUSES = ("colocation", "needs")
@@ -72,6 +68,7 @@ def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, v
         *(f"{'FENCING':<{LABEL_WIDTH}}{broken.text}" for broken in inputs.broken_devices),
     ]
     output += [f"{'MEMORY':<{LABEL_WIDTH}}{in_words(shortage.message)}" for shortage in inputs.memory_shortages]
+    # a promise is a node's guarantee to self-fence within a known time after it loses contact
     output += [f"{'PROMISE':<{LABEL_WIDTH}}{in_words(message)}" for message in summarize_promises(inputs.promises)]
     if inputs.is_in_maintenance:
         output.append(
@@ -126,6 +123,7 @@ def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, v
         output.append(format_row(verdict, proof, width))
         if verdict.id in remedies:
             output += _format_remedy(remedies[verdict.id].lines, verdict)
+    # the store is the built-in two-node key-value store
     store_effects = worst_store_effects(inputs.settings.store.nodes, proof.verdicts)
     output += [
         f"{'STORE':<{LABEL_WIDTH}}{effect.fault.text:<{width - 1}} {in_words(effect.said)}" for effect in store_effects
@@ -268,6 +266,7 @@ def detail_message(verdict: Verdict, proof: Proof, similar: Sequence[Verdict] = 
         case FaultOutcome.ALL_DOWN:
             return _join(say("proving.because", whom=affected_names, why=say("proving.no-quorum")), self_fenced_message)
         case FaultOutcome.STAYS_DOWN if run.pending_fence_targets:
+            # the services wait until these nodes are fenced
             return say("proving.awaited", whom=affected_names, nodes=tuple(run.pending_fence_targets))
         case FaultOutcome.STAYS_DOWN:
             reason = _stays_down_reason(verdict, proof, similar)
@@ -277,6 +276,7 @@ def detail_message(verdict: Verdict, proof: Proof, similar: Sequence[Verdict] = 
         case FaultOutcome.AT_RISK if run.unfenced and not run.refused_starts:
             return say("proving.unfenced", nodes=tuple(run.unfenced))
         case FaultOutcome.AT_RISK:
+            # the start was refused, because a lost node might still be running the services
             return say("proving.refused", whom=affected_names)
         case FaultOutcome.OUTAGE:
             return _join(
@@ -328,6 +328,7 @@ def _slow_monitor_message(verdict: Verdict, proof: Proof) -> Said:
     if verdict.service in proof.event_monitored:
         return ""
     interval = proof.monitor_intervals_ms.get(verdict.service, 0) / 1000
+    # the monitor runs only this often
     return say("proving.looks-seldom", seconds=f"{interval:.0f}") if interval > verdict.outage_seconds / 2 else ""
 
 

@@ -1,8 +1,8 @@
-"""Provides the durations of agent actions that `quorate prove` simulates: measured ones from the node's recording (the
-log of its manager's inputs) and the CIB's history, or else typical ones for the agent.
+"""Provides the durations of the agent actions that `quorate prove` simulates.
 
-The status section keeps the duration of the last run of each operation on each node (`exec-time`). The longest of these
-is used.
+Measured durations come from the node's recording (the log of its cluster daemon's inputs) and from the CIB, whose
+status section keeps the `exec-time` of the last run of each operation on each node. The longest one is used. An action
+that was never measured gets a typical duration for its agent.
 """
 
 from __future__ import annotations
@@ -127,8 +127,9 @@ def slow_actions(cib: Cib, services: Iterable[ProvedService], times: ActionDurat
     return tuple(action for action in actions if action.duration_ms > action.timeout_ms)
 
 
-# The real durations of agents and fence devices, from this node's recording. Every node receives the results of all of
-# them.
+# The real durations of agents and fence devices, from this node's recording. Every node receives the results of all
+# actions, so one recording covers the whole cluster.
+# Only the newest segments (files) are read: older durations matter little, and reading is slow.
 
 
 # only the newest segments are read: older durations matter little, and reading is slow
@@ -160,7 +161,8 @@ def _newest_segments(segments: Sequence[RecordingSegment]) -> Sequence[Recording
 
 
 def stored_times(state_dir: str) -> dict[tuple[str, str], int]:
-    """Return the longest successful durations that the manager has stored over months for the agents on this node.
+    """Return the longest successful durations of the agents on this node, from the file in which the cluster daemon
+    collects them over months.
 
     Timeouts are ignored, because their cause may have been fixed since.
     """

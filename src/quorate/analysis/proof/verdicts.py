@@ -54,7 +54,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     run_count: int = msgspec.field(name="runs")  # the number of runs
     outcome_count: int = msgspec.field(name="times")  # how many of them had this outcome
     outage_seconds: float = msgspec.field(name="seconds")  # the longest outage
-    services: tuple[str, ...]  # the affected services
+    services: tuple[str, ...]
     worst_run: CaseRun = msgspec.field(name="worst")  # the run that determines the verdict
     problem: str = ""  # why one of the runs could not be simulated
 
@@ -81,7 +81,8 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 def outcome_of(run: CaseRun, fault_count: int = 1) -> FaultOutcome:
     """Return the outcome of one run. `fault_count` is the number of simultaneous faults.
 
-    In a double fault, a node that cannot be fenced is expected, because its device has failed too.
+    A node that cannot be fenced counts as a risk only after a single fault. In a double fault it is expected, because
+    the node's fence device has failed too.
     """
     if run.duplicate_owners:
         return FaultOutcome.UNSAFE
@@ -97,9 +98,8 @@ def outcome_of(run: CaseRun, fault_count: int = 1) -> FaultOutcome:
 def build_verdict(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: object) -> Verdict:
     """Return the verdict for the runs of one case.
 
-    `order` lists the services in configuration order, and `count` is the number of independent faults in the case. The
-    keyword arguments in `fault` are the fields of `Verdict` that describe the case: `id`, `said`, `key`, `kind` and
-    `service`.
+    `service_order` lists the services in configuration order. The keyword arguments are the fields of `Verdict` that
+    describe the case: `id`, `said`, `key`, `kind` and `service`.
     """
     simulated_runs = [run for run in runs if not run.problem] or list(runs)
     worst_run = max(
@@ -138,7 +138,7 @@ ELECTION_MS = 3_000
 class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
     """The effect of a fault on a primary that holds its leader key in the store."""
 
-    fault: Verdict  # the verdict of the fault, which also has its id and description
+    fault: Verdict  # it also has the fault's id and description
     lost_node: str = msgspec.field(name="lost")  # the node that the store has lost
     other_node: str = msgspec.field(name="other")  # the store's other node
     outage_ms: int | None = msgspec.field(
@@ -159,7 +159,6 @@ def store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator
     """Yield the effects of the single faults that cost the store one of its two nodes."""
     for verdict in verdicts:
         run = verdict.worst_run
-        # `off_ms` maps each lost node to the time until it was known to be off
         lost_nodes = [name for name in nodes if name in run.off_ms or name in run.unfenced]
         if verdict.fault_count != 1 or not verdict.is_simulated or len(lost_nodes) != 1:
             continue

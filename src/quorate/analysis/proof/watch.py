@@ -1,5 +1,5 @@
-"""Tracks the availability of services in `quorate prove`, from the real state of the simulated machines and not from
-the cluster's view.
+"""Tracks the availability of services in `quorate prove`. It observes the real state of the simulated machines, not
+what the cluster believes.
 
 A service *serves* while it is available to clients. It counts as down from the moment when its stop begins or its
 machine freezes, until a start or a promotion completes. An *owner* is a node that runs a service that only one node may
@@ -46,7 +46,7 @@ class ServiceWatch(Observer):
         self._down_since: dict[str, int] = {}
         self._outage_ns: dict[str, int] = {}
         self.outage_counts: dict[str, int] = {}
-        self.frozen: set[str] = set()  # nodes that are frozen, until they lose power
+        self.frozen: set[str] = set()  # a node stays frozen until it loses power
         self.unreachable: set[str] = set()  # nodes that no client reaches
         self.fenced: dict[str, str] = {}  # node -> the node that first fenced it
         self.self_fenced_nodes: set[str] = set()
@@ -59,7 +59,7 @@ class ServiceWatch(Observer):
         # service -> the nodes that ran it at once, although only one may
         self.duplicate_owners: dict[str, tuple[str, ...]] = {}
         self.were_all_nodes_off = False  # at some moment, no node had power
-        self.changed_at = 0  # when a service or a node last came or went
+        self.changed_at = 0  # when a service last went up or down, or a node booted or lost power
         self.fault_started_at: int | None = None
         self._open_spans: dict[tuple[str, str], int] = {}  # (node, service) -> the start of its open span
         self._spans: list[Span] = []
@@ -203,6 +203,7 @@ class ServiceWatch(Observer):
         """Record a violation if more than one node runs a service that only one may run."""
         if len(owners) > 1 and self.fault_started_at is not None and name not in self.duplicate_owners:
             self.duplicate_owners[name] = tuple(owners)
+            # "truth" labels a log line about the real state
             self._cluster.world.note("truth", f"{name} is active on {' and '.join(owners)}")
 
     def on_service_stopped(self, node: str, resource: str) -> None:
@@ -267,8 +268,8 @@ class ServiceWatch(Observer):
 
 
 class Guests(Observer):
-    """Switches the machines of guest nodes on and off together with their services. The machines of bundles do that
-    themselves.
+    """Switches the machines of guest nodes on and off together with the services that provide them. The machines of
+    bundles switch themselves.
     """
 
     def __init__(
@@ -300,8 +301,10 @@ class Guests(Observer):
         self._cluster.world.after(1, self._sync_guests)
 
     def _schedule_sync(self, resource: str) -> None:
-        """Update the guests a moment later, because a live migration ends on one node and begins on another at the same
-        instant.
+        """Update the guests a moment later.
+
+        In a live migration, the service stops on one node and starts on another at the same instant, and its guest must
+        stay on.
         """
         if primitive_id(resource) in self._guest_names:
             self._cluster.world.after(1, self._sync_guests)

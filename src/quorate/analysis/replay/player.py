@@ -38,8 +38,8 @@ class Player:
 
     def __init__(self, segment: RecordingSegment) -> None:
         """Restore the manager from the file's checkpoint. Raises CheckpointError."""
-        self.segment = segment  # `segment.opening` is the file's header
-        # its state is always that after the last replayed event
+        self.segment = segment
+        # the manager's state is always that after the last replayed event
         self.manager: Manager = restore(segment.opening.checkpoint)
         self.now = segment.opening.at
         # The number of replayed events, and how many of them had effects that differ from the recorded ones.

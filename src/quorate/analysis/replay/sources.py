@@ -39,7 +39,7 @@ class RecordingSegment(msgspec.Struct, frozen=True):
 
     name: str
     data: bytes
-    opening: RecordingHeader  # the header: the node, the start time and the manager's checkpoint
+    opening: RecordingHeader  # the node, the start time and the manager's checkpoint
 
 
 class FoundRecordings(msgspec.Struct):
@@ -151,9 +151,9 @@ def delivery_times(segment: RecordingSegment) -> DeliveryTimes:
 
 
 def clock_offset_ns(reference: DeliveryTimes, segments: Sequence[RecordingSegment], at_ns: int) -> int:
-    """Return how far the clock of the node that recorded `segments` is ahead of the clock of `reference`.
+    """Return how far the clock of the node that recorded `segments` is ahead of the reference node's clock.
 
-    The offset is taken from the common message that is nearest to `at_ns`.
+    The offset is taken from the message nearest to `at_ns` that both nodes have recorded.
     """
     for segment in sorted(segments, key=lambda segment: abs(segment.opening.wall_ns - at_ns))[:SEARCHED_SEGMENTS]:
         other_times = delivery_times(segment)

@@ -153,7 +153,7 @@ def readiness_problems(
     """
     result = check_readiness(environ, status, cib)
     for _ in range(CHECK_RETRIES if node is not None and result.services else 0):
-        # the node has just joined, and its peer RPC service may not have joined yet
+        # A node that has just joined may not answer yet, because its peer RPC service may join later.
         if node not in result.nodes:
             time.sleep(RETRY_SECONDS)
             result = check_readiness(environ, status, cib)
@@ -163,5 +163,4 @@ def readiness_problems(
         yield f"{node} could not be checked: {'; '.join(unchecked for unchecked in result.unchecked if unchecked.startswith(node))}"
     for lack in result.problems:
         if lack.severity == "error" and node in (None, lack.node):
-            # `lack` is a ReadinessProblem, and `said` is its description
             yield f"{' '.join(lack.services)} would not start on {lack.node}: {in_words(lack.said)}"

@@ -1,7 +1,7 @@
 """Applies the OPTION=VALUE argument of `quorate what-if` to a configuration.
 
-NAME is a cluster option, RESOURCE.NAME is a resource option, and RESOURCE.OPERATION.NAME is an operation option. The
-names `token_ms`, `votes.NODE` and the keys of [quorum] are settings of quorate.toml, as for `quorate set`.
+OPTION is NAME for a cluster option, RESOURCE.NAME for a resource option, or RESOURCE.OPERATION.NAME for an operation
+option. It can also be a setting of quorate.toml, as for `quorate set`: `token_ms`, `votes.NODE` or a key of [quorum].
 """
 
 from __future__ import annotations

@@ -2,11 +2,10 @@
 the original or another configuration.
 
 The input is a `Script`, which has the incident's external events and action results. The output is a list of `Fact`s:
-events such as a lost node or a finished action, in the same form as those that are read from a real recording. Agents
-and fence devices take as long as they did in the incident. The real duration of an action that timed out is unknown, so
-the caller supplies an assumption.
+events such as a lost node or a finished action, in the same form as those that are read from a real recording.
 
-A simulated node with `is_unplugged` set has no mains power, so it does not boot again after it was switched off.
+Agents and fence devices take as long as they did in the incident. The real duration of an action that timed out is
+unknown, so the caller supplies an assumption.
 """
 
 from __future__ import annotations
@@ -109,7 +108,7 @@ class _FactRecorder(Observer):
         self.facts.append(Fact(at=self._cluster.world.now, kind=FactKind.CONFIGURED, configured=configuration))
 
     def on_change(self, change: entries.Change) -> None:
-        if not apply_stored_change(self._cib, change):
+        if not apply_stored_change(self._cib, change):  # it returns the error, if any
             self._add_configuration(with_placements=False)
 
     def _add_fact(self, kind: FactKind, node: str, **fields: object) -> None:
@@ -252,6 +251,7 @@ def _simulated_agent(primitive: etree._Element) -> str:
 def _form_cluster(cluster: SimulatedCluster, script: Script) -> None:
     """Boot the nodes with the services already running, so that the cluster finds them where they were."""
     for node in cluster.nodes.values():
+        # an unplugged node has no mains power, so it does not boot
         node.is_unplugged = node.name not in script.online_nodes
     agents = {
         primitive.get("id"): _simulated_agent(primitive)

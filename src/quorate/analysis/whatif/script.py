@@ -28,9 +28,9 @@ OCF_NOT_RUNNING = 7
 
 class ExternalEventKind(enum.Enum):
     LOST = "lost"  # a machine was lost unexpectedly
-    BACK = "back"  # a node rejoined
+    BACK = "back"
     STOPPED = "stopped"  # an operator stopped the node
-    DIED = "died"  # a service died
+    DIED = "died"
     MONITOR_FAILS = "sick"  # a service runs, but its monitor fails
     CHANGED = "changed"  # the configuration or a node attribute changed
 
@@ -81,8 +81,9 @@ class Script(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_script(incident: Incident, initial_manager: Manager) -> Script:
-    """Return the script of an incident. `initial_manager` is a member's manager (its cluster daemon) in its state at
-    the start of the incident.
+    """Return the script of an incident.
+
+    `initial_manager` is the state of one member's manager (its cluster daemon) at the start of the incident.
     """
     cib = initial_manager.state.cib.copy()
     return Script(

@@ -4,13 +4,14 @@ The JSON API has `POST /v1/locks/NAME`, `GET /v1/locks/NAME`, `/metrics`, `/heal
 module validates requests and maps outcomes to HTTP statuses. A body has a size limit, must arrive in time, and may
 contain only known keys.
 
-`openapi` describes the API from the same tables, and defines the bodies: `Ask` is the request, `Told` the response,
+The module `openapi` defines the bodies under their published schema names: `Ask` is the request, `Told` the response,
 `Mistaken` an error, and `Unserved` the error for status 503.
 
 There are two kinds of token. The *bearer token* in the Authorization header authenticates a client. The field `token`
-of a request or a lock is a *fencing token*, a number that grows with every acquisition. The fields `lineage` and
-`epoch` together give the version of the client cluster's configuration. A request with an older version than the lock
-has recorded is refused.
+of a request or a lock is a *fencing token*, a number that grows with every acquisition.
+
+The fields `lineage` and `epoch` together give the version of the client cluster's configuration. A request with an
+older version than the lock has recorded is refused.
 """
 
 from __future__ import annotations
@@ -249,7 +250,7 @@ class JsonApi:
     async def _on_health(self, request: Request) -> Response:
         if self._service.failed.done():
             return json_response({"status": "failed", "message": str(self._service.failed.result())}, 503)
-        # the time until new leases are granted after a start; 0 if they are
+        # settling_ms: how long after a start the service still refuses new leases; 0 if it grants them
         return json_response({"status": "ok", "settling_ms": self._service.settling_ms()})
 
     async def _on_openapi(self, request: Request) -> Response:

@@ -1,17 +1,19 @@
 """Stores the locks of `quorate-arbiter` in etcd 3 through its JSON gateway. A write is durable when a majority of
 etcd's members has it.
 
-A *run* is one start of the service's process. At startup the service writes the id of its run to `PREFIX/instance`.
-Each write also updates `PREFIX/token`, the last fencing token. A write succeeds only if the id of this run is still
-there, and the token is as the previous write left it. This has three consequences:
+The keys under the configured prefix are:
+- `instance`: the id of the current *run* (one start of the service's process), written at startup.
+- `token`: the last fencing token, updated by every write.
+- `unsettled`: whether the store may lack leases that are still valid, as after a restore.
+- `lock/NAME` and `plain/NAME`: the locks of the JSON interface and of the plain text interface.
+
+A write succeeds only if `instance` still has the id of this run, and `token` is as the previous write left it. This has
+three consequences:
 - If a second service starts, the first one exits.
 - If etcd is restored from a backup, the service exits. The next start detects the restore by comparing etcd with a
   marker file on the service's machine (`store.RunMarker`).
 - A request that one endpoint does not answer can be repeated at the next. If it is executed twice or late, it changes
   nothing.
-
-The store is *unsettled* while it may lack leases that are still valid, as after a restore. `PREFIX/unsettled` records
-this. The locks are under `PREFIX/lock/` for the JSON interface, and under `PREFIX/plain/` for the plain text interface.
 
 etcd keeps every old value until it is compacted, and refuses writes when its quota is full. So `maintain` compacts
 everything that is older than its previous call, as Kubernetes does, and warns when the quota is nearly reached.
@@ -36,9 +38,9 @@ from quorate.model.untrusted import decode_json
 from .config import EtcdConfig
 from .store import Batch, RunMarker, StoreContents, StoreError
 
-# Requests to etcd 3 through its JSON gateway: the choice of the endpoint, authentication, and the meaning of refusals.
-# The current endpoint is used until it fails, and then the next one. With a user, etcd needs a token for each request.
-# It invalidates tokens after five idle minutes or when users change, so a refused token is renewed once.
+# Requests to etcd 3 through its JSON gateway. The current endpoint is used until it fails, and then the next one.
+# If a user is configured, each request needs an authentication token. etcd invalidates such tokens after five idle
+# minutes or when users change, so after a refusal the client logs in again, once.
 
 
 RESPONSE_BYTES_MAX = 64 << 20
@@ -108,7 +110,7 @@ class _Gateway:
             _read_password(etcd.password_file)
         self._connection: http.client.HTTPConnection | None = None
         self._endpoint_index = 0  # selects the current endpoint
-        self._token = ""  # etcd's authentication token; "" before the login
+        self._token = ""  # "" before the login
 
     @property
     def endpoint(self) -> str:

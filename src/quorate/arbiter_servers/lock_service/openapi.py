@@ -34,7 +34,8 @@ from .config import ArbiterConfig
 # The requests and responses of the JSON API.
 
 
-JSON_SAFE_INTEGER = msgspec.Meta(ge=0, le=2**53 - 1)  # the integers that every JSON parser represents exactly
+# the integers that every JSON parser represents exactly
+JSON_SAFE_INTEGER = msgspec.Meta(ge=0, le=2**53 - 1)
 
 STATUS_BY_OUTCOME = {
     LockOutcome.GRANTED: 200,

@@ -1,8 +1,8 @@
 """The process of the lock service `quorate-arbiter`. It serves both HTTP interfaces (JSON and plain text) from one
 event loop, and exits cleanly on a signal or a store failure.
 
-The witness, which is built on the lock service, shares these helpers. *Confinement* is the sandbox that limits which
-files the process can access.
+The witness (`quorate-witness`) is built on the lock service, and shares the helpers in this module. *Confinement* is
+the sandbox that limits which files the process can access.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ from .config import ArbiterConfig, ListenConfig
 from .service import LockService, Metrics
 from .store import Store, StoreError, run_directory
 
-# What the lock service and the witness need on their machine. It is tested before they are confined
-# (`host/confinement`).
+# Access to these paths is tested before the process is confined (`host/confinement`).
 
 
 def required_paths(configuration: ArbiterConfig, runtime_directory: Path | None) -> Iterator[Need]:
-    """Yield the files and directories that the confined service needs. Certificates and passwords are read again when
-    they are renewed.
+    """Yield the files and directories that the confined service needs.
+
+    They include certificates and passwords, because those are read again when they are renewed.
     """
     files = [configuration.listen.certificate, configuration.listen.key]
     if configuration.store == "etcd":

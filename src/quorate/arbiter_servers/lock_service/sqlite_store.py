@@ -4,9 +4,9 @@ at a time.
 At each start, fencing tokens continue from at least the wall clock in milliseconds. So they do not go backwards even if
 the file is lost or restored from a backup.
 
-The file records which *run* (one start of the service) wrote it, and how many batches were written. A marker outside
-the file (`store.RunMarker`) holds the same two values, so a restored file does not match it. Such a file is
-*unsettled*: it may lack leases that are still valid, so nothing new is granted until the longest lease must have
+A restored file may lack leases that are still valid. To detect it, the file records which *run* (one start of the
+service) wrote it, and how many batches were written. A marker outside the file (`store.RunMarker`) holds the same two
+values. A file that does not match the marker is *unsettled*: nothing new is granted until the longest lease must have
 expired. A boot deletes the marker, so every file is unsettled after a boot.
 
 The columns `lineage` and `epoch` hold the newest version of the client cluster's configuration that has used a lock.
@@ -45,8 +45,9 @@ class SqliteStore:
     def __init__(self, directory: Path, *, is_first: bool = False, run_directory: Path | None = None) -> None:
         """Open the store's file.
 
-        `is_first` says that the file is being created for a service that has never run. If that service starts before
-        the next boot, no lease can be outstanding, so it need not wait. `run_directory` is passed to `RunMarker`.
+        `is_first_use` says that the file is being created for a service that has never run. If that service starts
+        before the next boot, no lease can be outstanding, so it need not wait. `run_directory` is passed to
+        `RunMarker`.
 
         Raises `StoreError` with a remedy if the file cannot be used.
         """

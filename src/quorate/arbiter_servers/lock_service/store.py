@@ -70,12 +70,14 @@ class Store(Protocol):
 
 
 class RunMarker:
-    """A small file that records which run (one start of the service) last wrote the store, and a count of how far it
-    got.
+    """A small file that detects a store that was restored from a backup.
 
-    The file is in a directory that is not backed up and that a boot empties. A store is stale if it names another run,
-    or if its count is lower than the marker's. A stale store lacks what was granted since. The marker is updated after
-    each write to the store, before any client learns the result.
+    It records which run (one start of the service) last wrote the store, and a counter that grows with each write. It
+    is updated after each write, before any client learns the result. Its directory is not backed up, and a boot empties
+    it.
+
+    A store is stale if it names another run, or if its counter is lower than the marker's. A stale store lacks the
+    leases that were granted since.
     """
 
     def __init__(self, directory: Path | None) -> None:

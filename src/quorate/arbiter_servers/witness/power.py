@@ -148,9 +148,9 @@ def find_device_problems(node: ServedNode, settings: AgentSettings | None = None
     return errors
 
 
-# The helper process is a fork of the witness that runs its fence agents, and that SELinux and AppArmor do not confine.
-# It has no network socket, and its own copy of the configuration. The witness can name only a node and an action, so it
-# cannot run an arbitrary program. The two processes exit together.
+# The helper process is a fork of the witness that runs its fence agents. SELinux and AppArmor do not confine it. It has
+# no network socket, and it keeps its own copy of the configuration. The witness can name only a node and an action, so
+# it cannot make the helper run an arbitrary program. The two processes exit together.
 
 
 _PROBLEMS_ACTION = "problems"

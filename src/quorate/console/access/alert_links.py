@@ -1,8 +1,7 @@
 """The web console's routes for the links in alerts, for an on-call operator who has no session.
 
-`/duty` opens the incident that an alert is about; a `Duty` says which node, resource and time that was. `/answer`
-accepts the answer to an alert's question. `host.alerts.answering` decides what a request to `/answer` does, and this
-module shows the result as a console page.
+`/duty` opens the incident that an alert is about. `/answer` accepts the answer to an alert's question:
+`host.alerts.answering` decides what the request does, and this module shows the result as a console page.
 
 In these links, the query parameter `t` is the link's token, and `s` is its signature. A field named `said` is a
 localized message.

@@ -1,12 +1,11 @@
-"""Authenticates requests to the web console, and provides the routes `/enter` (for a one-time link), `/leave` and the
-CA certificate.
+"""Authenticates requests to the web console, and provides the routes to sign in (`/enter`), to sign out (`/leave`) and
+to fetch the CA certificate.
 
-Terms:
-- proof: the credential that a browser or program sends, either a session cookie or a bearer token.
-- peer RPC service: the node's service that checks a proof and identifies the user (`peer_requests/visitors`). The
-  module `visits` defines the requests to it.
-- duty session: a session that comes from the link in an alert, and is limited to one incident. A `Duty` says what the
-  alert was about.
+A *proof* is the credential that a browser or program sends: a session cookie or a bearer token. The console does not
+check it itself. It asks the node's peer RPC service (`peer_requests/visitors`), with the requests that the module
+`visits` defines.
+
+A user signs in with a one-time link. The link in an alert also starts a session, which is limited to one incident.
 """
 
 from __future__ import annotations
@@ -63,9 +62,10 @@ T = TypeVar("T")
 class SessionGate:
     """Identifies the user of a request, and starts and ends sessions.
 
-    `ask` sends a request to the peer RPC service. `node` is part of the cookie's name, because browsers do not
-    distinguish the ports of a host, and a user may reach several nodes through tunnels. `is_plain` means plain HTTP on
-    loopback.
+    `ask` sends a request to the peer RPC service. `is_plain` means that the console serves plain HTTP on loopback.
+
+    The cookie's name includes `node`. Browsers share cookies among all ports of a host, so the sessions would otherwise
+    collide when a user reaches several nodes through tunnels.
     """
 
     def __init__(

@@ -299,8 +299,8 @@ def change_value(change: StagedChange, context: PlanContext) -> Change:
 
 
 # Secrets are masked when the configuration is downloaded. When the masks come back in an upload, they are replaced with
-# the current values. This is done only where the restored value would be masked again on the next download. If a user
-# has moved a mask under another name, the secret would be shown there to users who may not see it, so that mask stays.
+# the current values, but only where the next download would mask the value again. Otherwise a user could reveal a
+# secret by moving its mask to a name that is not treated as secret.
 
 
 Element = etree._Element
@@ -350,6 +350,7 @@ def _restore_secrets(configuration: Element, current: Cib) -> None:
                 break
     reveal_pairs(configuration, current)  # Handles attribute sets whose ids have changed.
     for value, text, masked_text in zip(values, uploaded_texts, _masked_texts(configuration), strict=True):
+        # the restored secret would not be masked again, so put the mask back
         if value.text != text != masked_text:
             value.text = text
 

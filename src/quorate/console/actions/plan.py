@@ -1,20 +1,15 @@
 """Plans an action of the web console (standby, move, fence and so on): its predicted effects, and the requests that
 execute it.
 
-Terms:
-- manager: the node's main daemon, to which the requests go.
-- effects: what the cluster would do because of the action. The user sees them in a preview.
-- `Text`: a message for the user. Its `said` is the localized form. `effect_text` builds one from a level and a code of
-  the message table `effects`.
-- question: a decision about a lost node that only an operator can make. The answer (`word`) is "now" to fail over at
-  once, "no" to forbid the failover, or "off" to confirm that the node is off.
+The *effects* are what the cluster would do because of the action. The user sees them in a preview. They carry an ETag,
+which is computed from the changed configuration lines and the resulting cluster actions. Actions that the cluster would
+take anyway do not count. If the ETag has changed since the preview, the console action is refused.
 
-A configuration change is sent as one patch against the current configuration. The manager applies it atomically, or
-refuses it if the configuration has changed in the meantime.
+The requests go to the manager, the node's main daemon. A configuration change is sent as one patch. The manager applies
+it atomically, or refuses it if the configuration has changed in the meantime.
 
-The ETag of the effects is computed from the changed lines and from what the cluster would do because of the action, so
-an action whose effects have changed since the preview is refused too. What the cluster would do anyway is not part of
-the ETag.
+`effect_text` builds a message for the user from a level and a key of the message table `effects`. A message's `said` is
+its localized form.
 """
 
 from __future__ import annotations
@@ -374,7 +369,7 @@ def _summary(
         return effect_text("warning", "away", names=tuple(downtime_s), longest_ms=int(max(downtime_s.values()) * 1000))
     if started:
         return effect_text("notice", "starts", names=started)
-    if not sees_all:
+    if not sees_all:  # "seen": the summary covers only what ACLs let the user see
         return effect_text("notice", "some-seen", count=len(actions)) if actions else effect_text("notice", "none-seen")
     return effect_text("notice", "some", count=len(actions)) if actions else effect_text("ok", "none")
 
@@ -401,8 +396,9 @@ def _leftover_notes(context: PlanContext, action: ConsoleAction, lines: Sequence
 
 
 def _plan_operator_decision(context: PlanContext, action: ConsoleAction) -> ActionPlan:
-    """Plan a fencing request, a fencing confirmation or an answer to a question, by simulating the cluster's state
-    afterwards.
+    """Plan a fencing request, a fencing confirmation or an answer to a question.
+
+    The effects come from simulating the cluster's state after the decision.
     """
     if acl.is_restricted(parse_cib(context.full_status), context.user, context.now):
         raise CommandRefused(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=context.user))
@@ -422,8 +418,8 @@ def _plan_operator_decision(context: PlanContext, action: ConsoleAction) -> Acti
 def _fencing_effects(context: PlanContext, node: str, action: str) -> Effects:
     """Return the effects of fencing a node.
 
-    The remaining nodes may lose quorum, and a node that reboots takes its services back. Without a fence device nothing
-    happens.
+    The prediction allows for the remaining nodes losing quorum, and for a rebooted node taking its services back. If
+    the node cannot be fenced, the effects contain no actions, only the reason.
     """
     cib = parse_cib(context.full_status)
     # the node has promised that its watchdog resets it even if it runs no service
@@ -455,6 +451,10 @@ def _plan_confirm_off(context: PlanContext, node: str) -> ActionPlan:
 
 
 def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
+    """Plan the answer to a question, a decision about a lost node that only an operator can make.
+
+    The answer is "now" to fail over at once, "no" to forbid the failover, or "off" to confirm that the node is off.
+    """
     question = next((candidate for candidate in context.full_status.questions if candidate.id == action.question), None)
     if question is None:
         raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-question", question=action.question))

@@ -31,9 +31,7 @@ from quorate.tools.pacemaker_commands import execute
 
 from ..values import Cleanup, Clear, ConsoleAction, Maintenance, Move, Run, Standby
 
-# The command line (argv) for each action. Node and resource names come from the configuration, so a name can be any
-# word. `forever` is appended after a node name, because `crm node` would otherwise mistake a node that is named
-# `reboot` for a lifetime. Resources are moved and cleaned up with `crm_resource`, which is what `crm resource` calls.
+# The command line (argv) that executes an action.
 
 
 Command = tuple[str, ...]
@@ -42,8 +40,11 @@ Command = tuple[str, ...]
 def command_of(action: ConsoleAction) -> Command | None:
     """Return the command line that executes an action.
 
-    Return None if the action changes neither configuration nor status but is a direct request to the manager, such as
-    fencing.
+    Return None if the action is a direct request to the manager, such as fencing, and changes neither configuration nor
+    status.
+
+    The standby commands end in `forever`, because `crm node` would otherwise mistake a node named `reboot` for a
+    lifetime. Resources are moved and cleaned up with `crm_resource`, which is what `crm resource` calls.
     """
     match action:
         case Standby(node=node, on=on):

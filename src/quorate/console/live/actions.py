@@ -1,15 +1,12 @@
 """Executes the web console's actions and staged changes (uploaded configurations) on the live cluster.
 
-An action is planned against the current state, compared by ETag with the effects that the user previewed, and then
-submitted to the manager, the node's main daemon. This module decides what an ETag guarantees, and ensures that an
-idempotency key is used for only one action.
+An action is first planned against the current state, which gives its *effects*: what the cluster would do because of
+it. If they have the same ETag as the effects that the user previewed, the action is submitted to the manager, the
+node's main daemon. An idempotency key can be used for only one action.
 
-Terms:
-- effects: what the cluster would do because of an action or change.
-- principal: the authenticated sender of a request. If its `incident` is set, it came through the signed link in an
-  alert, and may only answer the question of that incident.
-- view (`VisibleStatus`): the cluster status, both complete and as one user may see it.
-- A `proof` string is the user's credential, whereas a `Proof` is the result of a fault simulation.
+A `Principal` is the authenticated sender of a request. If its `incident` is set, it came through the signed link in an
+alert, and may only answer the question of that incident. A *view* is the cluster status, both complete and as one user
+may see it.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
-"""The cluster status as each user of the web console may see it: what the manager (the node's main daemon) returns for
-a query in that user's name.
+"""The cluster status as each user of the web console may see it.
 
-This module caches the status and decides which users share a cache.
+That status is what the manager (the node's main daemon) returns for a query in the user's name. This module caches it,
+and decides which users share a cache.
 
 The console also has its *own view*: the whole status without secrets, which it queries in its own name. It needs that
 view to predict the effects of an action for a user who is restricted by ACLs.
 
-A `Principal` is the authenticated sender of a request, and its `proof` is its credential: a session cookie or a token.
-If its `incident` is set, it came through the signed link in an alert, and sees only that incident.
+A `Principal` is the authenticated sender of a request. Its credential is a session cookie or a token. If its `incident`
+is set, it came through the signed link in an alert, and sees only that incident.
 """
 
 from __future__ import annotations
@@ -49,8 +49,8 @@ _SCHEDULER_THREAD = ThreadPoolExecutor(max_workers=1, thread_name_prefix="reason
 class StatusCache:
     """Queries the manager for the status, and caches the reply and the values derived from it.
 
-    `scheduler_queue` is shared by all caches and serializes their scheduler runs. `user` and `proof` (the credential)
-    belong to one of the users who share this cache. An empty `proof` means the console's own view.
+    `scheduler_queue` is shared by all caches and serializes their scheduler runs. Queries are sent with the name and
+    credential of one of the users who share this cache. An empty credential means the console's own view.
     """
 
     def __init__(self, connection: ManagerConnection, scheduler_queue: FairQueue) -> None:
@@ -143,7 +143,7 @@ class VisibleStatus(msgspec.Struct, frozen=True, kw_only=True):
     visible_status: StatusReply
     user: str
     groups: tuple[str, ...]
-    proof: str = ""  # The user's credential.
+    proof: str = ""  # the user's session cookie or token
 
 
 class StatusViewer:
@@ -163,7 +163,7 @@ class StatusViewer:
         return await _cached_status(self._console_cache, since)
 
     async def reply_for(self, principal: Principal, since: float) -> StatusReply:
-        """Return the status like `reply`, but as this user sees it."""
+        """Return the status as this user sees it, no older than `since`. Raises Refused."""
         return await _cached_status(self._cache_of(principal), since, principal.proof)
 
     async def visible_status(
@@ -210,7 +210,7 @@ class StatusViewer:
         )
 
     async def read_all(self, key: Hashable, compute: Callable[[ClusterSnapshot], T]) -> T:
-        """Work like `read`, but on the console's own view."""
+        """Return the result of `compute` on the console's own view, computed once for each version of the status."""
         return await _read(self._console_cache, key, compute)
 
     def _cache_of(self, principal: Principal, *, allow_alert_link: bool = False) -> StatusCache:

@@ -1,12 +1,10 @@
 """The `quorate_*` metrics of the console's `/metrics` endpoint, which ha_cluster_exporter does not have.
 
-Every sample has a `cluster` label, so that alert rules can join the samples of different nodes. In the help texts, a
-"row" is a sample.
+The values come from the status reply of the manager, the node's main daemon. Every sample has a `cluster` label, so
+that alert rules can join the samples of different nodes. In the help texts, a "row" is a sample.
 
 Terms:
-- manager: the node's main daemon, whose status reply is the source of the values.
-- arbiter: a third party that helps to decide quorum. The enum `Verdict` lists its possible answers.
-- verdict (the function and the metric): a summary of the cluster's state, as a list of statements ranked by importance.
+- arbiter: a third party that helps to decide quorum.
 - store: the two-node key-value store. A program *wins* a key there, as a database primary wins its leader key.
 - storage set: a RAID array on disks that two controllers share. Its *home* is the controller on which it normally runs.
   It is *whole* if it is not degraded.
@@ -105,6 +103,7 @@ def add_samples(samples: Samples, reply: StatusReply, status: ClusterStatus | No
     for right in RIGHTS:
         samples.put(RIGHT, right in reply.rights, cluster=cluster, right=right)
     samples.put(SYNCED, reply.configuration_synced, cluster=cluster)
+    # a summary of the cluster's state, ranked by importance
     verdict_items = () if status is None else verdict(Cib(status.cib), status.now, reply)
     for rank, item in enumerate(verdict_items, 1):
         samples.put(VERDICT, rank, cluster=cluster, code=item.code, level=item.level, text=in_words(item.message))

@@ -1,7 +1,7 @@
 """Collects metric samples and formats them for Prometheus. Each family is declared once, and no sample appears twice.
 
-Source: https://prometheus.io/docs/instrumenting/exposition_formats/. A library just for this would cost the console 1.5
-MB.
+The format is described at https://prometheus.io/docs/instrumenting/exposition_formats/. It is implemented here because
+a library for it would cost the console 1.5 MB.
 """
 
 from __future__ import annotations

@@ -39,7 +39,7 @@ from .document import PageView, back_link, button, document, hidden_fields
 from .language import Localizer
 from .marks import icon
 
-# Actions that need a typed confirmation, which the URL of their preview page does not have.
+# Actions that need a typed confirmation. The URL of their preview page does not contain it, so it defaults to "".
 _NEED_CONFIRMATION = ("fence", "confirm")
 
 
@@ -188,6 +188,7 @@ def _effects_details(view: PageView, effects: Effects) -> list[Element]:
             element("div", element("dt", name), element("dd", i18n.format_duration(seconds)))
             for name, seconds in downtimes
         ]
+        # "each-away" is the heading of the downtimes
         details.append(element("details", element("summary", i18n("pages.each-away")), element("dl", rows)))
     if effects.actions:
         steps = [element("li", i18n.text(action)) for action in effects.actions]

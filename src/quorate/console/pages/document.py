@@ -195,7 +195,9 @@ _TITLES_BY_STATUS: Mapping[int, str] = {
 
 
 def _remedy(i18n: Localizer, refusal: Refused) -> Child:
-    """Return the remedy. If the outcome is unknown (504), it is to resubmit the form, which carries the same
+    """Return the remedy for a refusal.
+
+    If the outcome is unknown (504), the remedy is to resubmit the form. That is safe, because the form carries the same
     idempotency key.
     """
     return i18n("pages.send-again") if refusal.status == 504 else render_remedy(i18n.plain(refusal.help))

@@ -24,8 +24,9 @@ def _content(name: str) -> bytes:
 
 @cache
 def _gzipped(name: str) -> bytes:
-    """Return a static file compressed with gzip. Pages are not compressed, because their length would leak the token in
-    their forms.
+    """Return a static file compressed with gzip.
+
+    Only static files are compressed. The compressed length of a page would leak the token in its forms.
     """
     return gzip.compress(_content(name))
 

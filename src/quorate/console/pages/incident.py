@@ -215,7 +215,7 @@ def _offline_blocks(span: TimeRange, node: str, marks: Sequence[Mark]) -> Iterat
         if mark.kind in OFFLINE_EVENTS and start is None:
             start = mark.at
         elif mark.kind == "return" and start is not None:
-            yield _block(span, start, mark.at, "away")
+            yield _block(span, start, mark.at, "away")  # "away" is the CSS class of an offline period
             start = None
     if start is not None:
         yield _block(span, start, span.end, "away")

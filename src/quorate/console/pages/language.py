@@ -56,7 +56,7 @@ class Localizer(msgspec.Struct, frozen=True):
         return self.english(text.text) if message is None else with_commands(self.message(message))
 
     def plain(self, text: Text) -> str:
-        """Return the same as `text`, but as a plain string, for where no element is allowed."""
+        """Return a text in the reader's language as a plain string, for places where HTML elements are not allowed."""
         message = self._translatable_message(text)
         return text.text if message is None else self.message(message)
 

@@ -1,7 +1,6 @@
-"""The web console's status indicators for resources, nodes and arbiters (third parties that help to decide quorum): an
-icon and a short label.
+"""The web console's status indicators for resources, nodes and arbiters (third parties that help to decide quorum).
 
-A `Mark` is the name of an icon. Each icon has a distinct shape.
+An indicator is an icon with a short label. Each icon has a distinct shape.
 """
 
 from __future__ import annotations

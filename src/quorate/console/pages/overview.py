@@ -30,7 +30,8 @@ from .marks import (
     urgency,
 )
 
-ANSWER_COMMANDS = ("takeover now", "--confirm")  # Parts of the commands that a question's buttons replace.
+# Fragments of the commands that answer a question. The question's buttons do the same.
+ANSWER_COMMANDS = ("takeover now", "--confirm")
 
 
 def overview_page(view: PageView) -> Element:
@@ -76,8 +77,9 @@ def _repeats_question(view: PageView, note: Text) -> bool:
 
 
 def _should_show_command(text: Text, notes: Sequence[Text]) -> bool:
-    """Return whether to show the text's command next to it. It is omitted if a later note has the same command and
-    explains when it helps.
+    """Return whether to show the text's command next to it.
+
+    The command is omitted if a later note has the same command, because that note explains when it helps.
     """
     later_notes = notes[notes.index(text) + 1 :] if text in notes else notes
     return bool(text.command) and not any(

@@ -1,12 +1,13 @@
 """The web console's page of a proof (a simulation of every single fault). It lists what each fault would cause, the
 worst first.
 
-A fault's *verdict* is its outcome; "not-played" means that it could not be simulated. A proof is either of the current
-configuration or of a *staged change*, an uploaded configuration that is not committed yet.
+A fault's *verdict* is its outcome; "not-played" means that it could not be simulated.
 
-Two fields are named `change`. `proof.change` is the id of the staged change, or "". `fault.change` is "better" or
-"worse" if the staged change alters the fault's outcome, and `fault.was` is then the previous outcome. Fields whose
-names begin with `said` hold localized messages.
+A proof is either of the current configuration or of a *staged change*, an uploaded configuration that is not committed
+yet. `proof.change` is the id of that staged change, or "". If the staged change alters a fault's outcome,
+`fault.change` is "better" or "worse", and `fault.was` is the previous outcome.
+
+Fields whose names begin with `said` hold localized messages.
 """
 
 from __future__ import annotations

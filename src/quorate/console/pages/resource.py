@@ -190,9 +190,9 @@ def _children_section(view: PageView, resource: Resource) -> Element | None:
     )
 
 
-# Reasons why a resource may or may not run on a node, worded for a reader who does not know the configuration. Some
-# kinds of reason are not listed here, among them those whose details exist only in the reason's own message. They are
-# shown in the wording of `quorate explain`.
+# Reasons why a resource may or may not run on a node, worded for a reader who does not know the configuration. Kinds of
+# reason that are not listed here are shown in the wording of `quorate explain`. That includes the kinds whose details
+# exist only in the reason's own message.
 
 
 INFINITY = 1_000_000

@@ -1,17 +1,14 @@
 """Recent incidents for the web console, with their timelines and open questions.
 
-Terms:
-- incident: a failure and everything that followed from it. `tools/history/incidents` reconstructs each from what the
-  cluster remembers, as a `grouping.Incident`. The code here calls that the `history`, and `Incident` is the value that
-  the console shows.
-- `Fact`: one event of an incident.
-- question: a decision about a lost node that only an operator can make. The answers are "now" (fail over at once), "no"
-  (do not fail over) and "off" (the node is off).
-- promise: a node's guarantee to stop its services or self-fence within a known time after it loses contact.
+An *incident* is a failure and everything that followed from it. `tools/history/incidents` reconstructs it from the
+cluster's records, as a `grouping.Incident` with one `Fact` for each event. This module converts that into the
+`Incident` values that the console shows.
 
-This module assigns the ids of the incidents. An id is built from names and the node's boot id, so it is the same on
-every node and an alert can refer to it. An incident in which two nodes were lost therefore has two ids, each of which
-describes one node.
+It also assigns their ids. An id is built from names and the node's boot id, so it is the same on every node and an
+alert can refer to it. If two nodes were lost together, the console therefore shows two incidents, one for each node.
+
+A *question* is a decision about a lost node that only an operator can make. The answers are "now" (fail over at once),
+"no" (do not fail over) and "off" (the node is off).
 """
 
 from __future__ import annotations
@@ -43,7 +40,7 @@ _START_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 
 
 class IncidentRecord(msgspec.Struct, frozen=True, kw_only=True):
-    """An incident under one of its ids, with the history behind it."""
+    """An incident as the console shows it, with the reconstructed incident from which it was made."""
 
     incident: Incident
     history: grouping.Incident
@@ -272,6 +269,7 @@ def _marks(fact: Fact) -> Iterator[Mark]:
         case FactKind.NOT_FENCED:
             reason = mask_message(fact.reason) or say("reasons.no-reason")
             yield _mark(fact, "fencing", cluster_text("error", "mark-fencing-failed", node=node, reason=reason))
+        # the time within which the node guarantees to stop its services or self-fence has passed
         case FactKind.FENCED if fact.is_promise_expired:
             yield _mark(fact, "fenced", cluster_text("notice", "mark-expired", node=node))
         case FactKind.FENCED:

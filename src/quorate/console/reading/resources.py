@@ -1,12 +1,11 @@
 """Builds the web console's values for resources: their states, locations and failures, and the explanation of their
 placement.
 
-`Known` is the scheduler's resource type, and `Resource` is the console's. `ws` is the scheduler's working set. The
-state of a resource comes from `quorate.core.doctor.resource_state`. A short string such as "failed-there" is the code
-of a message in `quorate.model.words.english.cluster`.
+`ws` is the scheduler's working set. The state of a resource comes from `quorate.core.doctor.resource_state`. A short
+string such as "failed-there" is the code of a message in `quorate.model.words.english.cluster`.
 
-A placement explanation gives each node a *verdict*, which says whether the resource can run there
-(`_VERDICTS_BEST_FIRST`). A *trial* is a possible change that would move the resource to another node.
+A placement explanation gives each node a *verdict*, which says whether the resource can run there. A *trial* is a
+possible change that would move the resource to another node.
 """
 
 from __future__ import annotations
@@ -66,8 +65,10 @@ def _failure(failed_operation: Failed) -> Failure:
         interval_ms=failed_operation.interval_ms,
         code=failed_operation.rc,
         reason=rc_text(failed_operation.rc) if failed_operation.status == 0 else status_text(failed_operation.status),
+        # The agent's exit reason, as plain text. `told` below is its localized form.
         said=mask_secrets(failed_operation.reason),
         at=failed_operation.last_change,
+        # The localized form of `reason`.
         said_reason=result_message(failed_operation.rc, failed_operation.status),
         told=mask_message(failed_operation.localized_reason)
         if isinstance(failed_operation.localized_reason, Sentence)
@@ -76,6 +77,7 @@ def _failure(failed_operation: Failed) -> Failure:
 
 
 def _resource(rsc: Known, recorded_failures: list[Failure], failed_names: Collection[str]) -> Resource:
+    """Convert a resource of the scheduler (`Known`) to the console's value."""
     parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
     children = tuple(
         _resource(part, recorded_failures, failed_names) for part in parts if not is_bundle_connection(part)
@@ -210,6 +212,7 @@ def _placement_summary(name: str, explanations: Sequence[causes.Explanation]) ->
         ]
         other_nodes = tuple(dict.fromkeys(node for node in target_nodes if node not in current_nodes))
         return (
+            # Its node was lost, and it will start on another.
             cluster_text("warning", "why-lost-moves", name=name, nodes=current_nodes, others=other_nodes)
             if other_nodes
             else (cluster_text("error", "why-lost", name=name, nodes=current_nodes))
@@ -223,6 +226,7 @@ def _placement_summary(name: str, explanations: Sequence[causes.Explanation]) ->
     return (
         cluster_text("notice", "why-moves", name=name, nodes=current_nodes, others=planned_nodes)
         if planned_nodes
+        # It will be stopped, and will run nowhere.
         else cluster_text("warning", "why-ends", name=name, nodes=current_nodes)
     )
 

@@ -9,7 +9,7 @@ Terms:
 - `Sentence`: a localized message, made of a code and fields. `Said` is a `Sentence` or a plain string, and fields named
   `said...` hold such messages.
 
-`Known` is the scheduler's node type, and `Node` is the console's. `ws` is the scheduler's working set.
+`ws` is the scheduler's working set.
 """
 
 from __future__ import annotations
@@ -296,7 +296,7 @@ def _memory(usage: NodeUsage | None) -> dict[str, Any]:
 
 
 def _remote_node(node: Known, state: NodeState) -> Node:
-    """Return the value for a remote or guest node."""
+    """Convert a remote or guest node of the scheduler (`Known`) to the console's value."""
     return Node(
         name=node.name,
         id=0,
@@ -318,7 +318,9 @@ def shown_attributes(node: Known | None) -> dict[str, str]:
 
 
 def _state_since(reply: protocol.StatusReply, member: protocol.NodeInfo, state: NodeState) -> int | None:
-    """Return when a node that is off was fenced, or when any other node was lost. Return None if that is unknown."""
+    """Return when the node was fenced if its state is "off", and otherwise when it was lost. Return None if that is
+    unknown.
+    """
     if state == "off":
         fences = [fence for fence in reply.fences if fence.target == member.name and fence.action != "on"]
         end_times = [fence.ended_at for fence in fences if fence.state == "success"]

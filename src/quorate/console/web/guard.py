@@ -2,9 +2,9 @@
 sizes, and prevents CSRF.
 
 Each client gets 10 requests per second, with bursts, and 16 event streams. A client is a session, a token, a link that
-the cluster has signed, or the address of an anonymous sender. Anonymous senders therefore compete only with each other,
-even if all traffic comes through one proxy. The number of connections is limited by the listener (`host/web`). A stream
-is closed when its session ends.
+the cluster has signed, or the address of an anonymous sender. So even if all traffic comes through one proxy address,
+anonymous senders compete only with each other. The number of connections is limited by the listener (`host/web`). A
+stream is closed when its session ends.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
 """Checks a CIB change on the node that receives it, before any XPath search runs or anything is sent to other nodes.
 
 The manager (the node's main daemon) calls this before it appends the change to the replicated log, and the web console
-calls it for previews. Permissions are checked first. A user without any write permission is rejected at once, and the
-change of any other restricted user (one to whom ACLs apply) is tried on a copy.
+calls it for previews. Permissions are checked first. A *restricted* user is one to whom ACLs apply. Such a user is
+rejected at once if they have no write permission at all. Otherwise their change is tried on a copy of the CIB.
 
 An XPath is then resolved here, and the log entry names the matches by id (`model/cib/paths`), so that no node has to
 search when it applies the entry. Searches that may be slow are not run in this process, because the node's services
 depend on it. The client runs them, as `cibadmin` does.
 
-An entry that an older release has logged is applied as it is, whatever it searches for.
+An entry that an older version of quorate has logged is applied as it is, whatever it searches for.
 """
 
 from __future__ import annotations
@@ -133,10 +133,10 @@ def request_refusal(
 
 
 def _first_rejected_path(xml: bytes | None, searches_max: int | None) -> str:
-    """Return the first path in a patch set that is not a plain path or exceeds `searches_max`, or "" if there is none.
+    """Return the first path in a patch set that is rejected, or "" if there is none.
 
-    `searches_max` limits the number of paths that test something other than ids and the like, and so need a scan of all
-    siblings.
+    A path is rejected if it is not a plain path, or if `searches_max` earlier paths already need a search. A path needs
+    a search (a scan of all siblings) if it tests something other than ids and the like.
     """
     try:
         root = parse_fragment(xml or b"")
@@ -312,18 +312,17 @@ def dry_run(
     return after, [report for report in outcome.reports if report.code in (CODE, TOO_MANY_ATTRIBUTES_CODE)]
 
 
-# Limits on write permissions in the status section. An ACL cannot allow deletion alone. So, as in Pacemaker, a user who
-# may clean up a resource (`crm_resource --cleanup`) has permission to write its history and fail counts. But by writing
-# a history, an attribute such as `terminate`, or a promotion score, that user could have unconfigured programs started
-# and stopped, and nodes fenced. The permission was not given for that. In the status section, restricted users may
-# therefore only delete whole histories and failures, set attributes that a permission names explicitly, and write
-# tickets. A user who may write the resources section can run any program as root anyway, and is not limited. This is
-# checked on the node that receives the change, and not again when the log is applied. Pacemaker has no such limits
-# (docs/decisions/0290).
+# Limits on write permissions in the status section. Pacemaker has no such limits (docs/decisions/0290). An ACL cannot
+# allow deletion alone. So a user who may clean up a resource (`crm_resource --cleanup`) also has permission to write
+# its history and fail counts, as in Pacemaker. That permission could be abused: a forged history, promotion score or
+# attribute such as `terminate` can start and stop unconfigured programs and fence nodes. In the status section,
+# restricted users may therefore only delete whole histories and failures, set attributes that a permission names
+# explicitly, and write tickets. A user who may write the resources section can run any program as root anyway, and is
+# not limited. The limits are checked on the node that receives the change, and not again when the log is applied.
 
 # Attributes that make the cluster fence or shut down a node. There are dedicated requests for that.
 CONTROL_ATTRIBUTES = frozenset({"terminate", "shutdown"})
-# The name of a dummy attribute, with which `_wildcard_permission_objection` tests the user's permissions.
+# `_wildcard_permission_objection` tests the user's permission to write an attribute with this name.
 _PROBE_NAME = "any-other"
 _ATTRIBUTE_SET_TAGS = frozenset({"transient_attributes", "instance_attributes", "utilization"})
 
@@ -383,7 +382,8 @@ def _permanent_control_attributes(cib: Cib) -> set[tuple[str, str, str]]:
 def _failure_like_pairs(cib: Cib) -> set[tuple[str | None, ...]]:
     """Return the options and parameters in the configuration whose names look like a fail count.
 
-    A permission that matches `-web#` anywhere in the CIB would allow writing them.
+    A permission meant for the fail counts of `web` may match `-web#` anywhere in the CIB, and would then allow writing
+    these too.
     """
     pairs = cib.configuration.iter("nvpair")
     return {
@@ -418,8 +418,9 @@ def _preserves_node_state(before: Element, after: Element) -> bool:
 
 
 def _skeleton(state: Element) -> set[tuple[str, frozenset[tuple[str, str]]]]:
-    """Return the descendants of a `node_state` element, and the element itself, other than resource histories and
-    attributes. Attribute sets that have only an id are ignored.
+    """Return the tag and XML attributes of a `node_state` element and of each of its descendants.
+
+    Resource histories, node attributes, and attribute sets that have only an id are left out.
     """
     return {
         (str(element.tag), frozenset(attributes_of(element)))
@@ -447,7 +448,8 @@ def _wildcard_permission_objection(
 ) -> Sentence | None:
     """Refuse the changed attributes if the user's permissions would also allow an arbitrary attribute on those nodes.
 
-    Such a permission was given for cleaning up failures. It is detected by adding a probe attribute to `cib`.
+    Such a wildcard permission is meant only for cleaning up failures. To detect it, a dummy attribute is added to
+    `cib`, and the user's permission to write it is tested.
     """
     probes = []
     for state in {state: None for state, _ in changed_attributes}:

@@ -97,8 +97,8 @@ def observed_state(result: entries.ActionResult) -> tuple[str, str] | None:
     if result.status == CANCELLED:
         return None
     state = f"{result.status}:{result.rc}"
-    # A different reason for being degraded is a new state. Timestamps are removed, because a different expected end
-    # time is not.
+    # A different reason for being degraded is a new state. Timestamps are removed from the reason, so that a change in
+    # the expected end time alone does not count as one.
     if result.rc in _DEGRADED_CODES:
         state += f":{_TIME_PATTERN.sub('', result.reason)}"
     if result.operation == "monitor" and result.interval_ms:
@@ -109,8 +109,8 @@ def observed_state(result: entries.ActionResult) -> tuple[str, str] | None:
 
 
 def state_after(result: entries.ActionResult) -> str | None:
-    """Return the state that a probe would find after this operation, or None if the operation failed or does not
-    determine it.
+    """Return the state ("status:rc") that a probe would find after this operation, or None if the operation failed or
+    does not determine it.
     """
     if result.status != COMPLETE or result.rc != 0:
         return None
@@ -240,7 +240,7 @@ class PlannedOutages:
 
     def __init__(self, node: str) -> None:
         self._node = node
-        self._until: dict[str, int] = {}  # deadline in ns, by absent node
+        self._until: dict[str, int] = {}  # in ns, by absent node
         # By (peer, link) that is down: the deadline in ns, and the report to send after it.
         self._links: dict[tuple[str, str], tuple[int, fx.Report]] = {}
 

@@ -94,13 +94,14 @@ class Alerts(ManagerPart):
         self._last_reported: OrderedDict[str, str] = OrderedDict()  # the last reported state, by subject
         self._reported_at: dict[str, int] = {}
         # recent operation results, so that none is reported twice
+        # kept so that no result is reported twice
         self._seen: OrderedDict[tuple[str, str, int, int, int], None] = OrderedDict()
         self._planned = PlannedOutages(node)  # outages of an engine reload, whose alerts are held back
         self._view: group.View | None = None
-        # last seen values, tracked while an alert selects them
+        # by (node, attribute name); tracked only while an alert selects the attribute
         self._attributes: dict[tuple[str, str], str] = {}
         self._sequence = 0  # the sequence number of the last alert event
-        self._records = 0  # the number of journal records since the last compaction
+        self._records = 0
         self._boot_id = ""
         # the wall-clock time of the newest record that an earlier manager stored in this boot
         self._last_wall = 0
@@ -438,10 +439,10 @@ class Alerts(ManagerPart):
             self._report_attribute(update.node, update.name, update.set_type, is_from_this_node, state)
 
     def _report_disabled_parts(self, node: str, disabled_parts: Sequence[str]) -> None:
-        """Raise the alerts about a node's disabled parts if that node cannot, because it is a remote node or its alerts
-        are disabled.
+        """Send the alerts about another node's disabled parts if that node cannot send them itself.
 
-        The first of the other online nodes does this.
+        It cannot if it is a remote node, or if its own alerts part is disabled. Only the first of the other online
+        nodes sends them.
         """
         online_nodes = self._situation.online if self._situation is not None else ()
         if next((name for name in online_nodes if name != node), None) == self._node and (

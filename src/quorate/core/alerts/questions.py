@@ -29,7 +29,7 @@ class AskedQuestion(msgspec.Struct):
 
     question: model.TakeoverQuestion
     alert: str
-    number: int  # recipients asked so far, minus one; keeps counting across rounds
+    number: int  # of the recipient who was asked last; keeps counting across rounds
     wall: int  # wall-clock second at which the last recipient was asked
     next_at: int  # when the next recipient is asked, in ns
 

@@ -1,5 +1,5 @@
-"""The queue of alerts, with one *lane* for each recipient of each alert. `machine` puts events into it, and it starts
-the alert agents.
+"""The queue of alerts, with one *lane* for each recipient of each alert. `alerts/machine` puts events into the queue,
+and the queue starts the alert agents.
 
 Within a lane, events are sent one at a time in the order in which they happened, except that a question to an operator
 goes ahead of the other waiting events. Lanes run in parallel, with at most `RUNNING_MAX` agents at once.
@@ -38,9 +38,10 @@ class Lane(msgspec.Struct):
 
     alert: str
     recipient: str
-    waiting: deque[int] = msgspec.field(default_factory=deque)  # sequence numbers; the first may be running
-    running: str = ""  # key of the running agent call, or ""
-    not_before: int = 0  # the earliest time of the next retry, in ns
+    # the events' sequence numbers; the first may be running
+    waiting: deque[int] = msgspec.field(default_factory=deque)
+    running: str = ""  # "" if no agent is running
+    not_before: int = 0  # in ns
     failures: int = 0  # consecutive calls that asked for a retry
     dropped: int = 0  # dropped events that have not been reported yet
 

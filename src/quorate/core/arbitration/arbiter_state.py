@@ -3,13 +3,12 @@
 `core/arbitration/machine` updates this state.
 
 Terms:
-- arbiter: a third party that either votes for one partition or may veto. A request to it is a `Question`, and its
-  answer is a *verdict*.
+- arbiter: a third party that either votes for one partition or may veto. Its answer to a request is a *verdict*.
 - grant: a lease on a voting arbiter's votes. The node that has it is the *holder*. A member *counts* a grant when it
   adds those votes to its partition's.
 - fencing token: the number of a grant, which grows with each new holder. It is unrelated to the *token timeout*, after
   which a silent node is lost, as in Corosync.
-- view: an agreed membership. Its *epoch* numbers it.
+- view: an agreed membership. Its number is the *epoch*.
 - lineage: the epoch of the last view that could change the configuration. An arbiter records the lineage and the epoch
   of a request, and rejects requests with older ones.
 """
@@ -57,7 +56,7 @@ class ArbiterState(msgspec.Struct):
     verdicts_by_holder: dict[str, LoggedVerdict] = msgspec.field(name="words", default_factory=dict)
     # The verdict in effect for the partition: the one in `verdicts_by_holder` that expires last.
     effective_verdict: LoggedVerdict | None = msgspec.field(default=None, name="heard")
-    next_at: int = 0  # When the next request is due.
+    next_at: int = 0
     pending_question: PendingQuestion | None = msgspec.field(default=None, name="open")  # The request in flight.
     token: int = 0  # The fencing token of this node's grant.
     is_holder: bool = False  # The arbiter may have this node recorded as the holder.
@@ -79,9 +78,9 @@ class ArbiterState(msgspec.Struct):
     min_epoch: int = msgspec.field(
         default=0, name="floor"
     )  # An epoch of this lineage that the arbiter has recorded. Requests use at least this epoch.
-    last: ArbiterAnswer | None = None  # The last answer that this node received.
-    last_at: int = 0  # When it received that answer.
-    # Request key -> expiry of its grant, kept until the grant is delivered through the log.
+    last: ArbiterAnswer | None = None
+    last_at: int = 0
+    # An entry is kept until the grant is delivered through the log.
     until: dict[int, int] = msgspec.field(default_factory=dict)
     # The highest lineage that the arbiter is known to have recorded from this partition.
     accepted_lineage: int = 0

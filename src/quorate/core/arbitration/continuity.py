@@ -17,8 +17,10 @@ class Continuity:
         self._has_node_quorum = False  # The partition has quorum from the nodes' votes alone.
 
     def note_quorum(self, now: int, *, by_nodes: bool = False, leases_until: int = 0) -> None:
-        """Note the current quorum: from the nodes' votes alone, from grants whose earliest lease expires at
-        `leases_until`, or none.
+        """Record the partition's current quorum.
+
+        `by_nodes` means that the nodes' votes alone give quorum. If quorum depends on grants, `leases_until` is when
+        the first of their leases expires. With neither, the partition has no quorum.
         """
         if by_nodes or self._has_node_quorum or leases_until:
             self.exclusive_until = max(now, leases_until)
@@ -36,14 +38,17 @@ class Continuity:
         return 0 if self.exclusive_until is None else max(0, min(lease_ns, self.exclusive_until + lease_ns - now))
 
     def adopt(self, remaining_ns: int, lease_ns: int) -> None:
-        """Adopt the time that another member had left when this view (membership) began, if it is longer."""
+        """Adopt another member's `remaining_ns`, counted from the start of this view (membership), if it is longer than
+        this node's.
+        """
         until = self.view_began + remaining_ns - lease_ns
         if remaining_ns > 0 and (self.exclusive_until is None or until > self.exclusive_until):
             self.exclusive_until = until
 
     def is_unbroken(self, lease_ns: int, now: int) -> bool:
-        """Return whether a grant obtained now would directly follow this partition's own quorum.
+        """Return whether no other partition can have had quorum in the meantime, provided that this one gets the grant
+        now.
 
-        That is so if a lease that another partition had acquired in between could not have expired yet.
+        That is so if too little time has passed for another partition to acquire a lease and for that lease to expire.
         """
         return self._has_node_quorum or (self.exclusive_until is not None and now < self.exclusive_until + lease_ns)

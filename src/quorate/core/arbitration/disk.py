@@ -1,13 +1,10 @@
 """A node's state machine for the quorum disk: disk heartbeats, the poison-pill mailbox, monitoring of peers, and the
 lease.
 
-As in SBD, each node has a slot that only it writes, and a mailbox into which other nodes write a poison pill. The
-contents of a slot are a `Record`, and an unusable block is a `Fault`. The class of a poison pill is `Letter`. In names,
-"to end" a node means to self-fence.
-
-The disk is also an *arbiter*: a third party that gives its votes to one node at a time, as a lease. A request to it is
-a `Question`, and the outcome is a `Verdict`. The *manager* is the node's main cluster process, and a *view* is an
-agreed membership.
+As in SBD, each node has a slot that only it writes, and a mailbox into which other nodes write a poison pill. The disk
+is also an *arbiter*: a third party that gives its votes to one node at a time, as a lease. The *manager* is the node's
+main cluster process, and a *view* is an agreed membership. In message codes, "letter" is a poison pill and "end" means
+to self-fence.
 
 This module decides when the node writes its slot and reads all slots, how it reacts to a poison pill, whether it counts
 as healthy, and what it logs about its peers. The lease is in `disk_lease` and the on-disk format in `disk_format`. The
@@ -101,7 +98,7 @@ class ManagerStatus(msgspec.Struct, frozen=True, kw_only=True):
     sees: int = 0  # The nodes in its view, one bit per slot.
     majority: bool = False  # Those nodes have a majority of the nodes' votes.
     at: int = 0  # The time of the report in BOOTTIME ns; 0 if there is no report.
-    armed: bool = False  # The watchdog is armed.
+    armed: bool = False
     wall_ms: int = 0  # The wall clock, for display only.
 
     def is_majority(self, now: int) -> bool:
@@ -275,7 +272,6 @@ class DiskNode:
             death_ms=self._setup.death_ms if self._manager_status.armed else 0,
             end_ms=self._setup.end_ms,
             sees=members_mask,
-            # `complete` means that the view has a majority of the votes.
             complete=self._manager_status.is_majority(now),
             manager=reported_at > 0 and now - reported_at <= MANAGER_STATUS_NS_MAX,
         )
@@ -363,11 +359,13 @@ class DiskNode:
         assert written is not None
         self._written = None
         if isinstance(stored_record, Fault):
+            # The slot could not be read back after the write.
             return self._on_disk_error(say("disk.not-found-again", fault=stored_record.what))
         if stored_record != written:
             if stored_record.boot == written.boot and stored_record.sequence < written.sequence:
+                # The read returned an older write of this boot.
                 return self._on_disk_error(say("disk.lags"))
-            self._halt_reason = say("disk.foreign")
+            self._halt_reason = say("disk.foreign")  # Another machine writes this slot.
             self._lease.interrupted()
             return [self._log("critical", "disk-foreign", cause=self._halt_reason)]
         self._good_copy = 1 - self._good_copy
@@ -375,7 +373,6 @@ class DiskNode:
         # The acknowledgement of the poison pill is on disk.
         if self._pill is not None and written.answered == self._pill.number:
             effects += self._self_fence()
-        # `Look` is one scan of the disk; `me` is this node's own record.
         step = self._lease.step(Look(me=written, slots=slots, issued=self._issued_at, done=now))
         self._record = msgspec.structs.replace(
             step.me, end_failed=self._record.end_failed, answered=self._record.answered, ending=self._record.ending
@@ -431,7 +428,7 @@ class DiskNode:
         self._lease.forget()
         if client is None or question is None:
             return []
-        # `LOOK` only asks who holds the lease.
+        # A status request only asks who holds the lease.
         if answer.verdict is not Verdict.GRANTED or question.operation is Operation.LOOK:
             answer = _with_details(answer, self._describe_absent_peers(now, question.members))
         return [DiskReply(client=client, answer=answer)]

@@ -1,11 +1,10 @@
 """The on-disk format of a quorum disk: the layout, the encoding of each block, and the errors for unusable blocks.
 
-This module defines where each block is, how values are encoded and decoded, and one message for each kind of rejected
-block. The meaning of the values is in `disk` and `disk_lease`, and the I/O is in `host/disk/access`.
+The meaning of the values is in `disk` and `disk_lease`, and the I/O is in `host/disk/access`.
 
 Terms:
-- slot: the block that one node writes, as in SBD. Its contents are a `Record`.
-- poison pill: an order to self-fence, written into a node's mailbox. Names in the code call it a "letter".
+- slot: the block that one node writes, as in SBD.
+- poison pill: an order to self-fence, written into a node's mailbox.
 - boot: the digest of a node's boot id.
 - lease: the right to count the disk's votes. It has numbered *terms*, and Disk Paxos chooses one holder for each term.
 - lineage, epoch: two numbers that together give the version of a node's cluster configuration. The lineage is compared
@@ -122,7 +121,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     complete: bool = False  # Those nodes have a majority of the votes.
     manager: bool = False  # The node's manager has reported recently.
     ending: bool = False  # The node has read a poison pill and is self-fencing.
-    end_failed: bool = False  # Its attempt to self-fence has failed.
+    end_failed: bool = False
     answered: int = 0  # The number of the last poison pill that it obeyed.
     end_ms: int = 0  # How long it may take to self-fence after that.
     decided: int = 0  # The highest term whose holder is known.
@@ -130,14 +129,14 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     released: int = 0  # The highest term that this node has released.
     renewal: int = 0  # Incremented with each claim (renewal of the lease) by this node.
     lease_ms: int = 0  # The duration of that claim.
-    # How long the node may still act after its lease has expired. Only older releases set it. Newer ones write 0, and
-    # instead guarantee to self-fence within a known time.
+    # How long the node may still act after its lease has expired. Only older versions of quorate set it. Newer ones
+    # write 0, and instead guarantee to self-fence within a known time.
     margin_ms: int = 0
     term: int = 0  # The term whose holder the ballot decides.
     ballot: int = msgspec.field(default=0, name="tried")  # The highest ballot number that this node has begun.
     accepted: int = 0  # The ballot number under which `value` was accepted; 0 if none.
     value: Value = NO_HOLDER
-    given_up: bool = True  # This node has abandoned the ballot with the number `ballot`.
+    given_up: bool = True
 
 
 class Letter(msgspec.Struct, frozen=True, kw_only=True):
@@ -146,7 +145,7 @@ class Letter(msgspec.Struct, frozen=True, kw_only=True):
     boot: bytes
     number: int
     how: str  # "off" or "reboot".
-    by: int  # The id of the node that wrote it.
+    by: int  # A node id.
     wall_ms: int
     cause: str = ""  # For display only.
 
@@ -434,6 +433,7 @@ def _decode_authenticated(data: bytes, kind: int, slot: int, header: Header) -> 
     if envelope.cluster != cluster_digest(header.cluster):
         return Fault(what=say("disk.slot-of-cluster"))
     if envelope.disk != header.disk:
+        # The block is from an earlier initialization of this disk.
         return Fault(what=say("disk.slot-of-former"))
     if not _is_signed(data, header.key):
         return Fault(what=say("disk.slot-other-key"))

@@ -4,11 +4,10 @@ This module decides who holds each term of the lease, when the next term may beg
 answered. `disk` decides when blocks are written and read, and `core/arbitration` decides what a grant means for quorum.
 
 Terms:
-- arbiter: a third party, here the disk, that gives its votes to one node at a time. A request to it is a `Question`,
-  the outcome is a `Verdict`, and a successful request gets the *grant*.
-- slot: the block that one node writes. Its contents are a `Record`, or a `Fault` if the block is unusable.
-- term: a numbered period with one holder. `Record.decided` is the latest term whose holder is known, `Record.released`
-  the latest term that the node has released, and `Record.term` the term for which it has begun a ballot.
+- arbiter: a third party, here the disk, that gives its votes to one node at a time. A successful request to it gets the
+  *grant*.
+- slot: the block that one node writes.
+- term: a numbered period with one holder.
 - lineage, epoch: together, the version of the requester's cluster configuration. A request with an older version than
   the holder's is rejected as `STALE`.
 
@@ -16,17 +15,19 @@ A disk has no compare-and-swap, so each term's holder is chosen by Disk Paxos (G
 node writes only its own slot and then reads all slots; safety comes from writing before reading. A late write, or a
 node that pauses between two steps, costs time but never produces a second holder.
 
-The holder keeps its term with a *claim*: it writes `renewal + 1`, reads all slots, and gets the grant only if no node
-has begun term k+1. A node that begins term k+1 writes its ballot first and then checks for a newer claim. If the two
-race, at least one sees the other, so either the claim is not granted or the ballot is abandoned. A holder may find a
-ballot that it cannot wait for, because the ballot's owner is dead or may have succeeded. The holder then starts its own
-ballot for term k+1.
+The holder of term k keeps it with a *claim*: it writes `renewal + 1`, reads all slots, and gets the grant only if no
+node has begun term k+1. A node that begins term k+1 writes its ballot first and then checks for a newer claim. If the
+two race, at least one sees the other, so either the claim is not granted or the ballot is abandoned.
+
+A holder that finds another node's ballot for term k+1 waits once for that node to abandon it. Waiting does not help if
+that node has died, or if its ballot may already have succeeded. In those cases the holder starts its own ballot for
+term k+1.
 
 Time matters in one place only: a ballot for term k+1 may begin when the holder of term k has made no new claim for the
-length of its lease. That wait is extended by the drift of both clocks, and by the margin that an older release asks
-for.
+length of its lease. That wait is extended by the drift of both clocks, and by the holder's `margin_ms`, which only
+older versions of quorate set.
 
-A delta lease (one block: write, wait longer than the slowest write, read again) was rejected. It is unsafe as soon as
+A delta lease (one block: write, wait longer than the slowest write, read again) is not used. It is unsafe as soon as
 one write takes longer than assumed, and slow even when none does.
 
 Source: E. Gafni, L. Lamport, "Disk Paxos", Distributed Computing 16 (2003).
@@ -69,7 +70,7 @@ class LeaseStep(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one step of the lease protocol, after all slots were read."""
 
     me: Record  # The record that this node writes next.
-    again: bool = False  # Write it at once.
+    again: bool = False  # Write it without waiting for the next heartbeat.
     answer: ArbiterAnswer | None = None  # The answer to the open request, if there is one now.
     waits: Said = ""  # Why there is no answer yet.
     look_at: int | None = None  # Retry at this time instead of at the next regular heartbeat.
@@ -101,7 +102,8 @@ class Lease:
         self._pause_until = 0  # The end of the back-off after this node was outbid, in BOOTTIME ns.
         self._tries = 0  # How often the open request has had to wait for another node's ballot.
         self._last_claim: tuple[int, int] = (-1, -1)  # The holder's last observed (term, renewal).
-        self._last_claim_seen_at = 0  # When the first read that showed it completed.
+        # The completion time of the read in which `_last_claim` was first seen.
+        self._last_claim_seen_at = 0
 
     @property
     def question(self) -> Question | None:
@@ -141,7 +143,7 @@ class Lease:
         if question is None:
             return self._abandon_ballot(own_record)
         problem = self._slot_problem(scan.slots)
-        if question.operation is Operation.LOOK:
+        if question.operation is Operation.LOOK:  # A status request.
             return LeaseStep(me=own_record, answer=self._status_answer(own_record, scan, question))
         if problem:
             return LeaseStep(me=own_record, waits=problem, look_at=scan.done + _REREAD_NS)
@@ -192,6 +194,7 @@ class Lease:
                 if slot != self._slot and not record.given_up and not record.accepted and self._tries == 0:
                     self._tries = 1  # If that node is alive, it will see the claim and abandon its ballot.
                     return LeaseStep(
+                        # "disk.asks": the named node has begun a ballot.
                         me=own_record, waits=say("disk.asks", node=self._names[slot]), look_at=scan.done + _REREAD_NS
                     )
                 return self._start_ballot(own_record, scan, is_holder=True)
@@ -248,6 +251,7 @@ class Lease:
         if not self._is_holder(decided_record):
             self._stage = Stage.IDLE
             holder = self._name(decided_record.holder.slot)
+            # Another node's earlier ballot has won the term.
             detail = say("disk.stood-before", node=holder, term=decided_record.decided)
             return LeaseStep(
                 me=decided_record, again=True, answer=self._answer(decided_record, question, Verdict.HELD, detail)
@@ -311,20 +315,22 @@ class Lease:
         if isinstance(holder, Fault):
             return False, say("disk.held-with-fault", node=name, term=own_record.decided, fault=holder.what)
         if holder.released >= own_record.decided:
-            return True, say("disk.given-back", node=name)
+            return True, say("disk.given-back", node=name)  # The holder has released the lease.
         if holder.boot != own_record.holder.boot:
             return True, say("disk.held-by-former-boot", node=name)
         lease_ms = max(holder.lease_ms, question.lease_ms)
         wait_ns = stretched_ms(lease_ms + holder.margin_ms, self._drift_ppm) * MILLISECOND
         silent_ns = scan.issued - self._last_claim_seen_at
         if silent_ns >= wait_ns:
+            # The holder's lease has expired.
             return True, say("disk.lapsed", node=name, silent_ms=silent_ns // MILLISECOND)
         remaining_ms = (wait_ns - silent_ns) // MILLISECOND + 1
         return False, say("disk.held-until", node=name, term=own_record.decided, rest_ms=remaining_ms)
 
     def _is_outbid(self, own_record: Record, scan: Look) -> bool:
-        """Return whether another node has a higher ballot for the same term that it has continued or may still
-        continue.
+        """Return whether another node has a higher ballot for the same term.
+
+        A ballot that was abandoned before it accepted a value does not count.
         """
         return any(
             record.accepted > own_record.ballot
@@ -338,6 +344,7 @@ class Lease:
         self._tries += 1
         self._pause_until = scan.done + self._slot * self._tries * _BACKOFF_NS
         return LeaseStep(
+            # "disk.another-stands": another node has begun a ballot.
             me=msgspec.structs.replace(own_record, given_up=True), again=True, waits=say("disk.another-stands")
         )
 

@@ -1,22 +1,23 @@
 """The timing of the quorum disk, the watchdog and poison-pill fencing: whether the timeouts are consistent, and when a
 fenced node counts as off.
 
-As in SBD, each node writes heartbeats into its own *slot* on the disk (a `Record`), and reads poison pills from its
-*mailbox*. Names and message codes call a poison pill a "letter". The disk is also an *arbiter*, which gives its votes
-to one node at a time as a lease. The *manager* is a node's main cluster process. The manager and the disk process each
-update a *liveness timestamp*, and the watchdog is fed only while these are fresh.
+As in SBD, each node writes heartbeats into its own *slot* on the disk, and reads poison pills from its *mailbox*.
+Message codes call a poison pill a "letter". The disk is also an *arbiter*, which gives its votes to one node at a time
+as a lease. The *manager* is a node's main cluster process. The manager and the disk process each update a *liveness
+timestamp*, and the watchdog is fed only while these are fresh.
 
 The calculations are pure functions, used by `quorate disk check` and `quorate doctor`. They determine:
 
-* how long after a poison pill a node is certainly off (`death_ms`);
-* how long a fence agent waits if the pill is not acknowledged (`pill_wait_ms`);
-* how long it takes to reset a node whose manager hangs (`hang_reset_ms`);
+* how long after a poison pill a node is certainly off;
+* how long a fence agent waits if the pill is not acknowledged;
+* how long it takes to reset a node whose manager hangs;
 * which combinations of timeouts are invalid or unwise, each with a message and a remedy.
 
-A node that can read its mailbox self-fences at once. A node that cannot stays healthy for `watch_ms` after its last
-successful read, or as long as it is in a view (membership) with a majority of the votes. It may go on believing in that
-majority for `token_ms` and a little longer after losing it. Then its liveness timestamp becomes stale (`STALE_MS`), the
-watchdog is no longer fed, and `watchdog_ms` later the node is off.
+A node that can read its mailbox self-fences as soon as it finds a pill. A node that cannot read it stays healthy for
+`watch_ms` after its last successful read. It also stays healthy while it is in a view (membership) with a majority of
+the votes, and it may take `token_ms` and a little longer to notice that it has lost that majority. Once it is
+unhealthy, its liveness timestamp becomes stale (`STALE_MS`) and the watchdog is no longer fed. The node is off
+`watchdog_ms` later.
 """
 
 from __future__ import annotations
@@ -170,10 +171,10 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
 # boot. If it does not, the pill is aimed at the boot that last wrote the target's slot. The sender concludes that the
 # target is off in three cases. (1) The target acknowledges the pill, and its slot then stays unchanged for longer than
 # self-fencing may take. (2) Another boot writes the slot, so the targeted boot is over. If the cluster did not name the
-# boot, this is valid only if the targeted boot has written the slot since the eviction began. (3) The target is silent
-# for as long as it says its watchdog needs (`death_ms`, extended by the clock drift), and the pill is in its mailbox
-# all that time. Silence proves nothing about a node whose watchdog is not armed. Anything else is inconclusive, and the
-# fencing eventually fails.
+# boot, this is valid only if the targeted boot has written the slot since the eviction began. (3) The target stays
+# silent, with the pill in its mailbox, for as long as its watchdog needs to reset it. The target publishes that time in
+# its slot, and the sender adds the clock drift. Silence proves nothing about a node whose watchdog is not armed.
+# Anything else is inconclusive, and the fencing eventually fails.
 
 NO_WATCHDOG_WAIT_MS = 10_000  # How long to wait for an acknowledgement when silence proves nothing.
 
@@ -197,8 +198,8 @@ class Eviction:
     true when the pill must be written again.
 
     `pill_timeout_ms` is how long to wait for an acknowledgement, if that is longer than the target's watchdog needs; 0
-    means automatic. `is_named` is true if the cluster named the boot in the pill, so that it is the target whatever the
-    slot shows.
+    means automatic. `is_named` is true if the cluster itself named the boot to fence. That boot is then the target,
+    whatever the slot shows.
     """
 
     def __init__(
@@ -261,11 +262,9 @@ class Eviction:
                 self._death_ms = record.death_ms
                 self._in_mailbox_since = self._in_mailbox_since and read_done
         self._last_record = record
-        # `ending` means that the target is self-fencing, and `answered` is the number of the pill that it obeys.
         if not self._is_acknowledged and record.ending and record.answered == self._pill_number(mailbox):
             self._is_acknowledged, self._began_at = True, read_done
         quiet_ms = (read_began - self._changed_at) // MILLISECOND
-        # `end_ms` is how long the target may take to self-fence.
         if self._is_self_fencing and quiet_ms >= self._required_quiet_ms + self._last_record.end_ms:
             return EvictionResult(off=True, message=say("disk.answered", node=self._name))
         return self._check_silence(quiet_ms, read_began)
@@ -290,6 +289,7 @@ class Eviction:
         if (now - since) // MILLISECOND < self.wait_ms:
             return None
         if self._in_mailbox_since is None:
+            # The pill is no longer in the mailbox.
             return EvictionResult(off=False, message=say("disk.letter-gone", node=self._name))
         if quiet_ms >= self._required_quiet_ms:
             return EvictionResult(off=True, message=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
@@ -305,8 +305,9 @@ class Eviction:
         if (latest - self._began_at) // MILLISECOND < NO_WATCHDOG_WAIT_MS:
             return None
         if quiet_ms < self._required_quiet_ms:
-            code = "disk.writes-on"
+            code = "disk.writes-on"  # The target is still writing its slot.
         elif self._last_record.boot != self._pill.boot:
+            # No acknowledgement, and the slot was last written by another boot.
             code = "disk.not-answered-anew"
         else:
             code = "disk.not-answered"

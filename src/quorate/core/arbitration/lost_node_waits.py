@@ -61,7 +61,7 @@ def manager_grace_until(gone_at: int, grace_ms: int) -> int:
     The node counts as online until then, and as lost afterwards. Every member tracks this wait, so a new DC does not
     restart it.
     """
-    return gone_at + grace_ms * MILLISECOND  # `gone_at` is when the manager disappeared.
+    return gone_at + grace_ms * MILLISECOND
 
 
 # The longest wait for an engine to restart. After this time, the affected node's manager, which has no membership,
@@ -186,9 +186,10 @@ def late_order_notice_ns(token_ms: int) -> int:
 
 
 def late_order_boot_until(begun_at: int, ended_at: int) -> int:
-    """Return when the wait ends for a node that a late order has powered off.
+    """Return when the wait ends for a node that a late order (a fencing request for its earlier boot) has powered off.
 
-    The node booted once while the order was open, so it needs no longer than that to boot again.
+    The node had managed to boot while that request was open. The request's duration is therefore enough time to boot
+    again.
     """
     return ended_at + (ended_at - begun_at) + BOOT_RESERVE_NS
 

@@ -1,49 +1,37 @@
 """The arbitration state machine of one node: when arbiters are asked, what their answers count for and how long, and
 which failovers are delayed.
 
+An *arbiter* is a third party. A voting arbiter gives its votes to one partition at a time, a vetoing arbiter may object
+to a partition, and a postponing arbiter delays the failover of a lost node. `host/arbiters` talks to them, and
+`core/quorum` derives the partition's permissions to run resources and to fence. This machine runs in the *manager*, the
+node's main cluster process.
+
 Terms:
-- arbiter: a third party. A voting arbiter gives its votes to one partition at a time. A vetoing arbiter may object to a
-  partition. A postponing arbiter delays the failover of a lost node.
-- verdict: an arbiter's answer to a request (`Question`). `CLEAR` means no objection, `HELD` that another node has the
-  grant, `FREE` that none has, `STALE` that the request is too old, and `SILENT` that no answer came. A `LOOK` request
-  only queries.
 - grant: a lease on a voting arbiter's votes. The node that has it is the *holder*. A member *counts* a grant when it
   adds those votes to its partition's.
-- fencing token: the number of a grant, which grows with each new holder. It is unrelated to the *token timeout*, after
-  which a silent node is lost, as in Corosync.
-- view: an agreed membership. Its *epoch* numbers it.
+- verdict: an arbiter's answer. `CLEAR` means no objection, `HELD` that another node has the grant, `FREE` that none
+  has, `STALE` that the request is too old, and `SILENT` that no answer came.
+- fencing token: the number of a grant, which grows with each new holder. It is unrelated to Corosync's *token timeout*.
+- view: an agreed membership. Its number is the *epoch*.
 - lineage: the epoch of the last view that could change the configuration. An arbiter records it and rejects older ones.
-- electorate: the voters and the number of votes that quorum needs. During a settings change, `electorate.former` is the
-  old one, which must give quorum too.
-- manager: the node's main cluster process, which runs this machine.
+- electorate: the voters and the number of votes that quorum needs. During a settings change, the old one
+  (`electorate.former`) must give quorum too.
 
-This module decides:
+Who asks: the DC asks a voting arbiter for its partition, and becomes the holder. Every member asks a vetoing arbiter
+for itself, every `interval_ms`. A partition counts as cut off or unfit when none of its members has a `CLEAR` verdict.
+Answers go into the replicated log (`ArbiterGrant`), so that all members count the same. A new view starts without any
+answers.
 
-* Who asks. The DC asks a voting arbiter for its partition, and becomes the holder. Every member asks a vetoing arbiter
-for itself; a partition is cut off, or unfit, when none of its members has a `CLEAR` verdict. Answers go into the
-replicated log (`ArbiterGrant`), so that all members count the same. A new view starts without any answers.
-* Who holds a permanent grant (the arbiter option `hold`). While all nodes are present, the member that runs the
-services holds it, so that after a split its partition only has to renew it. Once a node is absent, the current holder
-keeps it; if no member holds it, the DC asks. A service that moves then costs no partition its votes.
-* When. A grant is requested as soon as the members' own votes are not enough, or would not be after the loss of one
-more member (with `hold`, always). It is requested only if it could make them enough, so a partition that cannot reach a
-majority takes no grant from another. It is renewed every `interval_ms`, and released when it is no longer needed or its
-holder leaves. A vetoing arbiter is asked every `interval_ms`.
-* For how long. A grant is valid from the moment of *asking*, by this node's clock, for the lease minus the declared
-drift. The other members count from the moment they apply the entry, minus one token timeout. That covers the entry's
-delay, because a member that receives nothing for a token timeout has lost the view. With a long token timeout, a longer
-lease is therefore requested. A `CLEAR` verdict is valid equally long. On expiry the votes are gone, without any
-message.
-* Which lineage an arbiter is sent. A grant is acquired only with a lineage that the arbiter or a majority has
-confirmed. A newer one is sent with a renewal. So only the holder raises the lineage that the arbiter has recorded, and
-a configuration change that the arbiter never saw does not win there.
-* The grace period: how long a partition may keep its resources without the votes after losing a member (`grace_ms`,
-twice the longest arbiter timeout). It is given once for each loss of quorum.
-* Postponing: when each node was lost, and when operators are alerted to a delayed failover. The length of the delay is
-in `lost_node_waits`.
+When: a grant is requested as soon as the members' own votes are not enough, or would not be after the loss of one more
+member. With the arbiter option `hold`, it is kept permanently. A partition that could not reach a majority even with
+the grant does not request it. A grant is renewed every `interval_ms`, and released when it is no longer needed or its
+holder leaves.
 
-`core/quorum` derives the partition's permissions to run resources and to fence, and `host/arbiters` talks to the
-arbiters.
+For how long: a grant is valid for the lease minus the declared drift, counted by the holder's clock from the moment of
+the *request*. The other members count from the moment they apply the log entry, and subtract one token timeout. The
+entry cannot be delayed for longer than that, because a member that receives nothing for a token timeout has lost the
+view. With a long token timeout, a longer lease is therefore requested. A `CLEAR` verdict is valid equally long. On
+expiry the votes are gone, without any message.
 
 An unanswered request may still be executed later. So after an unanswered release, nothing is acquired under the same
 epoch. Under a newer epoch that is safe, because the arbiter then rejects the late release.
@@ -233,7 +221,10 @@ class Arbitration:
 
     @property
     def grace_ms(self) -> int:
-        """How long the partition may keep its resources without the votes after it loses a member."""
+        """The grace period: how long the partition may keep its resources without the votes after it loses a member.
+
+        It is given once for each loss of quorum.
+        """
         return 2 * max((state.arbiter.timeout_ms for state in self._states.values()), default=0)
 
     @property
@@ -590,7 +581,13 @@ class Arbitration:
         return votes
 
     def _should_hold(self, state: ArbiterState, now: int) -> bool:
-        """Return whether this node is the one that should hold the grant for its partition."""
+        """Return whether this node is the one that should hold the grant for its partition.
+
+        Normally that is the DC. A permanent grant (the arbiter option `hold`) is different. While all nodes are
+        present, the member that runs the services holds it, so that after a split its partition only has to renew it.
+        Once a node is absent, the current holder keeps it, so that no partition loses the votes because a service
+        moves. If no member holds it, the DC asks.
+        """
         facts = self.facts
         if not state.arbiter.hold:
             return facts.is_dc
@@ -633,7 +630,7 @@ class Arbitration:
         """Send the next request to this arbiter, if one is needed. `state.next_at` is due."""
         interval = state.arbiter.interval_ms * MILLISECOND
         if not state.is_voter:
-            self._send_request(state, Operation.LOOK, now)
+            self._send_request(state, Operation.LOOK, now)  # Only queries the arbiter.
             state.next_at = now + interval * (1 if self._needs_arbiters(self.facts) else IDLE_POLL_INTERVALS)
             return
         epoch, _ = self._epoch_and_lineage()
@@ -669,7 +666,7 @@ class Arbitration:
             if self.facts.is_dc and (
                 not state.arbiter.hold or state.last is None or now >= state.last_at + idle_interval
             ):
-                self._send_request(state, Operation.LOOK, now)
+                self._send_request(state, Operation.LOOK, now)  # Only queries the arbiter.
             # The services may move to this node in the meantime.
             state.next_at = now + (interval if state.arbiter.hold else idle_interval)
 
@@ -719,6 +716,10 @@ class Arbitration:
 
     def _lineage_for(self, state: ArbiterState, operation: Operation, now: int) -> int:
         """Return the lineage to send in a request.
+
+        A grant is acquired only with a lineage that the arbiter or a majority has confirmed. A newer one is sent with a
+        renewal. So only the holder raises the lineage that the arbiter has recorded, and a configuration change that
+        the arbiter never saw does not win there.
 
         A new lineage is sent to the arbiters in configuration order, and to each only after the earlier ones have
         recorded it. So two partitions can never each raise the lineage at a different arbiter.
@@ -884,8 +885,8 @@ class Arbitration:
             if answer.verdict is Verdict.GRANTED
             else (),
         )
-        # A member whose release implements version 7 or older of the replicated log's rules treats an arbiter whose
-        # votes change as two arbiters. So the entry is logged under both names.
+        # Older versions of quorate (up to version 7 of the replicated log's rules) treat an arbiter whose votes change
+        # as two arbiters. So the entry is logged under both names.
         if alias := self._aliases.get(entry.arbiter):
             self._effects.append(fx.Log(entry=msgspec.structs.replace(entry, arbiter=alias)))
         self._effects.append(fx.Log(entry=entry))
@@ -894,8 +895,9 @@ class Arbitration:
         """Return the absent nodes that may have held this grant since they were known to be stopped.
 
         If the fencing token is this node's previous one, or the next one, no other node has held the grant. A node that
-        left with services running is suspected only if the token has jumped further. Otherwise it would be fenced after
-        each restart of the whole cluster, when no earlier token is known.
+        left with services running is suspected only if a previous token is known and the new one has jumped further.
+        After a restart of the whole cluster no previous token is known, and without this rule such a node would be
+        fenced every time.
         """
         is_only_voter = sum(other.is_voter for other in self._states.values()) == 1
         if not self.may_have_had_rival_quorum(now) or (
@@ -905,7 +907,7 @@ class Arbitration:
         return (*self.facts.known_stopped, *(self.facts.left_with_services if state.counted_token else ()))
 
     def postponed_until(self, lost: LostNode) -> int:
-        """Return when the failover delay for a lost node ends, in BOOTTIME ns."""
+        """Return when the failover delay for a lost node ends, in BOOTTIME ns. `lost_node_waits` defines its length."""
         return waits.failover_delay_until(self.lost_at.get(lost.boot, 0), lost.decision, self._postponing)
 
     def _alert_operators(self, now: int) -> None:

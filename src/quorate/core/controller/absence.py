@@ -1,20 +1,15 @@
 """How long the DC waits before it acts against absent nodes, and when they count as stopped without fencing.
 
-Terms:
-- manager: a node's main cluster process.
-- `Situation`: an event with the current membership and the partition's permissions (`rights`).
-- promise: a node's guarantee to self-fence within a known time.
-- lapse: an absent node *lapses* when it comes to count as stopped without fencing. A manager lapses when its grace
-  period expires; its node then counts as lost.
-- spared: a lost node is spared while its fencing is held back.
-- unproven: a lost node is unproven if fencing is disabled and no wait can prove that it has stopped.
-
 The controller uses this module to start four of the waits in `arbitration/lost_node_waits`: for nodes never seen, after
-quorum is regained, for a manager that has exited, and for a node that left with running services. This module also
-decides which lost nodes are spared.
+quorum is regained, for a manager (a node's main cluster process) that has exited, and for a node that left with running
+services. A lost node is *spared* while its fencing is held back.
 
-Without fencing, an absent node lapses when its promise has expired. In a cluster without promises, only
-`stonith-enabled=false` justifies a lapse, and each such lapse is reported.
+With fencing disabled, an absent node *lapses*: it comes to count as stopped. That happens when its *promise* (its
+guarantee to self-fence within a known time) has expired. In a cluster without promises, only `stonith-enabled=false`
+justifies a lapse, and each such lapse is reported. A lost node is *unproven* if fencing is disabled and no wait can
+prove that it has stopped.
+
+`Situation` is an event with the current membership and the partition's permissions (`rights`).
 """
 
 from __future__ import annotations
@@ -47,7 +42,7 @@ class Absence:
         self._effects = effects
         self.started_at: int | None = None  # when this manager started, in ns
         self.awaits_lapse = False  # whether an absent node is still waited for before it counts as stopped
-        self._lapsing: set[tuple[str, str]] = set()  # (node, boot id) whose PeerLapsed entry is in flight
+        self._lapsing: set[tuple[str, str]] = set()  # (node, boot id) of each PeerLapsed entry
         # The lost nodes that were last shown to the scheduler as possibly coming back.
         self._spared: frozenset[str] = frozenset()
         self._could_fence = True  # as of the last agreed membership
@@ -178,7 +173,8 @@ class Absence:
 
 
 # When a node is up but its manager has exited, nothing is done about it for a grace period. Every node times this
-# period, so that a change of DC does not prolong it.
+# period, so that a change of DC does not prolong it. When it expires, the manager *lapses*, and its node counts as
+# lost.
 
 
 GRACE_TIMER = "controller-grace:"
@@ -191,7 +187,7 @@ class ManagerGrace:
         self._grace_ms = grace_ms
         self._effects = effects
         self._grace_started_at: dict[str, int] = {}
-        self._lapsed: set[tuple[str, int]] = set()  # (node, incarnation) whose ManagerLapsed entry is in flight
+        self._lapsed: set[tuple[str, int]] = set()  # (node, incarnation) of each ManagerLapsed entry
 
     def on_situation(self, situation: ev.Situation, now: int) -> None:
         if not situation.synced:
@@ -227,10 +223,11 @@ class ManagerGrace:
 
 
 # The wait for a node that left the cluster with services still running on it (`Presence.HOLDING`). If those services
-# become managed again while the node is offline, the scheduler wants to fence it. Either the operator is giving the
-# node up, or its new software is just starting and the operator's command came a little early. So the node gets
-# `dc-deadtime` to come back before it is fenced. Nothing is urgent, because the services keep running. Meanwhile the
-# node is left alone and everything else continues. An operator who wants it fenced at once can request that.
+# become managed again while the node is offline, the scheduler wants to fence it. The operator may be giving the node
+# up. But the node may also be starting after an upgrade, and the operator made the services managed a little early. So
+# the node gets `dc-deadtime` to come back before it is fenced. Nothing is urgent, because the services keep running.
+# Meanwhile the node is left alone and everything else continues. An operator who wants it fenced at once can request
+# that.
 
 
 class RejoinWait:

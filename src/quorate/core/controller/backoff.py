@@ -34,7 +34,7 @@ from .transition import parse_int
 
 FREE_ATTEMPTS = 4  # attempts at full speed on one node; for a numbered instance, on all nodes together
 FREE_ATTEMPTS_ANYWHERE = 16  # for any other resource that runs on only one node, on all nodes together
-PAUSE_NS = SECOND  # the first pause; each further attempt doubles it
+PAUSE_NS = SECOND  # each further attempt doubles the pause
 PAUSE_NS_MAX = 60 * SECOND
 QUIET_NS = 10 * SECOND  # the count restarts if an action is not requested for this long after its pause
 RECORDS_MAX = 10_000
@@ -52,7 +52,7 @@ class Attempts(msgspec.Struct):
     count: int = msgspec.field(default=0, name="times")  # consecutive attempts
     first_at: int = msgspec.field(default=0, name="first")  # time of the first attempt, in ns
     last_at: int = msgspec.field(default=0, name="last")  # time of the last attempt, in ns
-    until: int = 0  # end of the pause, in ns
+    until: int = 0  # in ns
     is_reported: bool = msgspec.field(default=False, name="told")  # whether the repetition has been reported
     skips_pause: bool = msgspec.field(default=False, name="spared")  # whether the next attempt skips the pause
 

@@ -40,9 +40,9 @@ from .backoff import Backoff, backoff_key
 from .requests import action_request, operation_identity
 from .transition import InFlightAction, Transition, executor_of, fence_action, is_fencing
 
-# Some post-notifications are no longer in any graph, because their operation finished under an earlier DC or in an
-# aborted transition. They are requested before anything else in the new transition, so that each instance learns about
-# the past before it has to act.
+# A post-notification is *overdue* if its operation finished under an earlier DC or in an aborted transition, so that no
+# graph contains it any more. Overdue notifications are requested before anything else in the new transition. Each clone
+# instance then learns what has happened before it has to act.
 
 
 FIRST_ACTION = 1_000_000  # action number in the transition key; the numbers in graphs stay below it
@@ -125,7 +125,7 @@ def adopt_in_flight(
     """Adopt the operations in flight into a new transition.
 
     `completed_keys` has the keys of the operations that finished as expected since the scheduler run began. Return
-    whether the graph knows about all of them.
+    whether the graph contains all of those completed operations.
     """
     graph_keys: set[str] = set()
     for action in transition.in_flight():
@@ -174,7 +174,7 @@ class Firing:
         """Adopt the operations in flight, and request the overdue notifications.
 
         `completed_keys` has the keys of the operations that finished as expected since the scheduler run began. Return
-        whether the graph knows about all of them.
+        whether the graph contains all of those completed operations.
         """
         self._adoptable = requests_by_identity(state.pending)
         is_graph_current = adopt_in_flight(transition, state.pending, completed_keys)
@@ -336,8 +336,10 @@ def executor_lookup(situation: ev.Situation, state: ReplicatedState) -> Callable
 
 
 def _may_precede_lapse(action: Action) -> bool:
-    """Return whether an action may start while a lost node is waited for without fencing. The graph already treats that
-    node as stopped.
+    """Return whether an action may start while the DC waits for a lost node to lapse (count as stopped without
+    fencing).
+
+    The graph already treats that node as stopped.
     """
     if action.kind is ActionKind.PSEUDO:
         return action.operation != "stonith"  # that one would declare a guest of the lost node stopped

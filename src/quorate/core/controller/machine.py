@@ -101,7 +101,7 @@ class Controller(ManagerPart):
         self._wall = WallTime()
         self._recheck = Recheck()
         self._rejoin_wait = RejoinWait()
-        self._failing = Failing(node)  # tracks whether the scheduler is failing
+        self._failing = Failing(node)
         self._grace = ManagerGrace(grace_ms, self._effects)
         self._timeouts = ActionTimeouts(self._effects)
         self._absence = Absence(token_ms, self._effects)
@@ -110,12 +110,12 @@ class Controller(ManagerPart):
         self._incarnation = 0  # the random number that identifies this run of the manager
         self._is_dc = False
         self._schedule_reason = ""  # why a scheduler run is needed; "" if none is
-        self._not_before = 0  # earliest time of the next run, in ns
+        self._not_before = 0  # in ns
         # times of the last runs that client writes caused, in ns
         self._write_run_times: deque[int] = deque(maxlen=WRITE_BURST_RUNS)
         self._is_batchable = False  # only client writes have requested the next run
         self._run_key = 0
-        self._is_scheduler_running = False  # whether the scheduler is running
+        self._is_scheduler_running = False
         self._is_run_outdated = False  # the membership changed since the scheduler started, so its result is useless
         self._discards = 0  # consecutive scheduler results that were discarded as stale
         self._last_warnings: tuple[str, ...] = ()  # the warnings of the last scheduler run
@@ -211,8 +211,8 @@ class Controller(ManagerPart):
     def _affects_scheduling(before: ev.Situation, after: ev.Situation) -> bool:
         """Return whether the change can affect what should run.
 
-        A new view with the same members cannot. Neither can gaining the permission to take over resources. Fencing
-        grants that permission in the middle of a transition, and that transition is waiting for it.
+        A new view with the same members does not affect it. Nor does gaining the permission to take over resources:
+        fencing grants that permission in the middle of a transition, which is waiting for exactly that.
         """
 
         def facts(situation: ev.Situation) -> tuple[object, ...]:
@@ -407,9 +407,10 @@ class Controller(ManagerPart):
             self._effects.report("error", "found-twice", resource=duplicate.resource, nodes=" ".join(duplicate.nodes))
 
     def _clear_multiple_active(self, entry: entries.HistoryCleared, state: ReplicatedState) -> None:
-        """Remove those records after an operator's cleanup, which shows that the operator has seen them.
+        """Remove the records of multiply active resources after an operator's cleanup, which shows that the operator
+        has seen them.
 
-        It does not count if the cluster itself clears a history, or if only the fencing history is cleared.
+        They are kept if the cluster itself clears a history, or if only the fencing history is cleared.
         """
         if entry.fences or not entry.request or requests.is_internal_cleanup(entry):
             return
@@ -440,8 +441,8 @@ class Controller(ManagerPart):
         if entry.confirmed and (entry.action == "on" or settled_by(state.presence(entry.target)) is not None):
             if entry.action == "on":
                 self._mark_unfenced(flight.action)
-            # Resources that were left alone on that node (as in maintenance) are free only now, and this graph does not
-            # start them.
+            # Resources that were left alone on the fenced node (as in maintenance) can only now start elsewhere. This
+            # graph does not start them, so another run is needed.
             else:
                 self._schedule_reason = self._schedule_reason or f"{entry.target} is fenced"
             self.transition.confirm(flight.action)
@@ -562,7 +563,8 @@ class Controller(ManagerPart):
             elif self.transition.is_over:
                 leaves_unmonitored = self.transition.leaves_unmonitored
                 self._end_transition()
-                if leaves_unmonitored:  # Pacemaker's graphs rely on the earlier monitors, which a demotion has ended
+                # a demotion has ended the earlier monitors, but Pacemaker's graphs assume that they still run
+                if leaves_unmonitored:
                     self._request_schedule("a resource in a new role has no monitor yet", AFTER_WAIT)
                 elif not self._firing.in_transit and any(
                     firing.overdue_notifications(
@@ -717,8 +719,9 @@ class Controller(ManagerPart):
                 actions=str(self.transition.unfired_count),
             )
         if self._schedule_reason:
-            # After too many changes in a row, the first actions of this graph are better than none, unless one would
-            # undo what just finished.
+            # Too many results in a row were stale, so this stale graph is used: its first actions are better than none.
+            # They are not started if an operation has finished that the graph does not know of, because they might undo
+            # it.
             if is_graph_current and self._may_act(situation, state):
                 within_deadtime = self._absence.is_within_deadtime(situation, self.options(state), now, state)
                 self._firing.fire(self.transition, situation, now, state, within_deadtime)

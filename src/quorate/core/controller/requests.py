@@ -123,7 +123,7 @@ def history_request(action: Action, key: str) -> entries.HistoryCleared:
 def is_orphaned_probe(result: entries.ActionResult, state: ReplicatedState) -> bool:
     """Return whether this is an unanswered probe of a remote node that was deleted before it was ever connected.
 
-    If it stayed in the history, it would imply that services may be running on the next node with that name.
+    If the probe stayed in the history, a later node with the same name would be suspected of running services.
     """
     is_inconclusive = result.operation == "monitor" and not result.interval_ms and result.status != status.COMPLETE
     if not is_inconclusive or result.node == result.executor or result.node in state.boot_ids:
@@ -207,7 +207,7 @@ ACTION_TIMEOUT_TIMER = "controller-guard"
 class ActionTimeouts:
     """The deadlines of pending actions. An action counts as timed out if its executor does not answer by then.
 
-    `delay_ms` in the methods is `cluster-delay`, the time for a round trip to a node.
+    A deadline includes `cluster-delay`, the time for a round trip to a node.
     """
 
     def __init__(self, effects: fx.Effects) -> None:

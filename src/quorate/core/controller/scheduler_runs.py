@@ -50,7 +50,7 @@ class Recheck(msgspec.Struct):
 
 ATTRIBUTE = "#scheduler-fails"
 FAILURES_TO_REPORT = 2  # consecutive failures; a single one may be transient
-ERROR_MAX = 300  # characters
+ERROR_MAX = 300
 
 
 class Failing(msgspec.Struct):

@@ -15,11 +15,12 @@ CLIENT = "quorate-controller"
 
 
 def restoring_entries(cib: Cib, situation: ev.Situation, wall: int, run: str) -> list[entries.Entry]:
-    """Return the log entries that restore the held tickets and delete the attribute that saved them. `run` makes the
-    request ids unique.
+    """Return the log entries that restore the held tickets and delete the attribute that saved them.
 
-    A partition without quorum grants nothing. The tickets are created, not modified. The log refuses that if any ticket
-    command has been applied since the cluster started, so a revocation always wins.
+    `run` makes the request ids unique. A partition without quorum grants nothing.
+
+    The entry creates the tickets section instead of modifying it. If any ticket command has been applied since the
+    cluster started, the log refuses that creation. So a revocation always wins.
     """
     log_entries: list[entries.Entry] = []
     for node in situation.online if situation.rights.fence else ():

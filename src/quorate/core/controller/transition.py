@@ -67,7 +67,7 @@ class Transition:
         self._synapse_of = {
             action.id: index for index, synapse in enumerate(graph.synapses) for action in synapse.actions
         }
-        self._open_on: dict[str, int] = {}  # unconfirmed operations, by the node that executes them
+        self._open_on: dict[str, int] = {}  # the number of unconfirmed operations
         for synapse in graph.synapses:
             for action in synapse.actions:
                 if action.kind is ActionKind.RESOURCE:
@@ -300,6 +300,7 @@ class Transition:
 
 def _is_probe(action: Action) -> bool:
     is_once = action.operation == "monitor" and not parse_int(action.attributes.get("CRM_meta_interval"), 0)
+    # a probe that is repeated after errors does not count
     return is_once and "CRM_meta_asked_again" not in action.attributes
 
 

@@ -121,7 +121,7 @@ class CorosyncGroup:
         self._forget_manager()
 
     def _set_timeouts(self, token_ms: int) -> None:
-        self._hold_ns = 3 * token_ms * MILLISECOND  # how long `_hold_until` lies after a pause
+        self._hold_ns = 3 * token_ms * MILLISECOND  # how long that wait lasts after a pause
         self._silence_limit_ns = max(2 * token_ms, 1000) * MILLISECOND
 
     def _forget_group(self) -> None:
@@ -279,6 +279,7 @@ class CorosyncGroup:
 
     def _end_session(self, cause: str) -> None:
         self._forget_group()
+        # "again" is the timer that restarts a stuck agreement
         self._effects += (CancelTimer(name="again"), LeaveGroup())
         if self._incarnation:
             self._leave(report_lost=True, cause="view-change")
@@ -377,9 +378,9 @@ class CorosyncGroup:
             )
 
     def _on_timer(self, name: str, now: int) -> None:
-        if name == "send":
+        if name == "send":  # retry a multicast that Corosync did not accept
             self._waiting_to_send = False
-        elif name == "hold":
+        elif name == "hold":  # the announcement of this node's state was put off
             self._announce(now)
         elif name == "again" and self._frozen:
             # A message was missed, or a member does not answer. Try again.

@@ -321,7 +321,7 @@ def _check_liveness(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFindin
 class _TrackedFinding(msgspec.Struct):
     finding: DetectorFinding
     seen: int = 0  # number of rounds that saw it
-    missed: int = 0  # number of consecutive rounds that did not
+    missed: int = 0  # consecutive rounds that did not see it
 
 
 class FindingDebouncer:

@@ -69,27 +69,27 @@ __all__ = [
 CODES = (
     *outages.CODES,
     *outages.DRILL_CODES,
-    "cannot-run",
-    "machine",
+    "cannot-run",  # `quorate check` finds an error
+    "machine",  # `quorate check` has a warning about a machine
     live.DISK_FULL,
-    "no-service-groups",
+    "no-service-groups",  # a node cannot create control groups
     "port-closed",
-    "unconfined",
-    "denied",
+    "unconfined",  # a process is not confined by SELinux or AppArmor
+    "denied",  # SELinux or AppArmor has denied access
     "watchdog-missing",
-    "watchdog-unfit",
+    "watchdog-unfit",  # its driver does not support the configured timeout
     "no-fencing",
     "fencing-disabled",
     "no-watchdog",
     "node-without-device",
-    "device-for-anybody",
+    "device-for-anybody",  # a device that controls one machine is not limited to that node
     "device-stopped",
     "fencing-options",
     "fencing-failed",
     "fencing-untested",
     "fencing-test-old",
-    "head-start-short",
-    "shared-power",
+    "head-start-short",  # the fencing delay is too short
+    "shared-power",  # a node can be fenced only by its own BMC
     "policy-ignore",
     "policy-overrides-arbiter",
     "no-deciding-arbiter",
@@ -98,19 +98,19 @@ CODES = (
     "last-man-without-wait",
     "even-votes",
     "one-node",
-    "one-path",
+    "one-path",  # there is only one heartbeat link
     "store-nodes",
     *quorum.STORE_CODES,
-    "addresses-crossed",
+    "addresses-crossed",  # a node's addresses on two links are swapped
     "shared-path",
     "arbiter-shares-path",
     "arbiter-faulty",
     "arbiter-is-node",
-    "grace-short",
+    "grace-short",  # manager_grace_ms is shorter than token_ms
     *promises.CODES,
     "lease-long",
-    "disk-times",
-    "odd-value",
+    "disk-times",  # the quorum disk's timeouts are inconsistent
+    "odd-value",  # an option or a meta attribute has an invalid value
     "no-monitor",
     *operation_timeouts.CODES,
     "address-twice",
@@ -135,7 +135,7 @@ CODES = (
     "zones-differ",
     *storage.CODES,
     storage.NFS_CLIENTS,
-    "accepted-unknown",
+    "accepted-unknown",  # the list of accepted findings has an unknown code
 )
 NETWORK_CODE_PREFIXES = ("wire-", "cause-")  # network problems keep the codes that they have in the log
 

@@ -154,7 +154,7 @@ def primitives_of(rsc: Resource) -> Iterator[Resource]:
 
 INCIDENT_GAP_S = 120  # failures and stops this close together count as one incident
 NO_NODE_REASONS = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
-_TIMED_OUT = "2"  # op-status
+_TIMED_OUT = "2"
 _EXIT_CODE_MESSAGES = {
     "2": say("cluster.bad-parameter"),
     "4": say("cluster.no-privileges"),
@@ -240,7 +240,9 @@ def _unpromoted_reason(cluster: ClusterStates, rsc: Resource) -> Said:
 
 
 def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> Said:
-    """Return a message if the cluster is about to start this service, which nothing bans, or else ""."""
+    """Return a message if the cluster is about to start this service, or else "". The caller has checked that some node
+    may run it.
+    """
     parts = [
         cluster.planned_working_set.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on
     ]
@@ -317,6 +319,7 @@ def multiple_active_points(cluster: ClusterStates) -> Iterator[Point]:
         for primitive in primitives_of(rsc):
             nodes = tuple(node.name for node in primitive.running_on if node.online)
             if len(nodes) > 1 and primitive.partial_source is None and primitive.pending_task != "Migrating":
+                # The resource is active on more than one node.
                 point = make_point("error", "found-twice", name=primitive.id, nodes=nodes)
                 yield replace(
                     point,
@@ -337,6 +340,7 @@ def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:
     if not primitive.managed:
         return say("cluster.unmanaged-twice", name=primitive.id)
     keeps_one = primitive.multiple_active is MultipleActive.STOP_UNEXPECTED
+    # The cluster stops either the unexpected instances or all of them.
     return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if keeps_one else "cluster.ends-all"))
 
 

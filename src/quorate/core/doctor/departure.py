@@ -37,8 +37,8 @@ NAMED_SERVICES_MAX = 8  # services named in one message
 class DepartureImpact(msgspec.Struct, frozen=True, kw_only=True):
     """The impact of some nodes leaving the cluster."""
 
-    members: int  # number of members that remain
-    nodes: int  # total number of nodes
+    members: int
+    nodes: int
     loses_quorum: bool = False  # whether quorum is lost
     # quorum is kept only with these arbiters' votes, which the remaining nodes will request
     arbiters: tuple[str, ...] = ()
@@ -326,6 +326,7 @@ def objection_to_leaving(
     }
     if lost_services := tuple(name for name in lost_services if name not in exempt):
         return say(
+            # the services can run only on this node, or quorum would be lost
             "update.only-place" if has_quorum else "update.no-quorum",
             services=lost_services,
             node=node,

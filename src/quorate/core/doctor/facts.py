@@ -49,7 +49,7 @@ class Peer(msgspec.Struct, frozen=True, kw_only=True):
     """What another node reports about itself."""
 
     version: str = ""
-    digest: str = ""  # digest of its settings
+    digest: str = ""
     ahead_ms: int = 0  # how far its clock is ahead of this node's
     within_ms: int = 0  # the possible error of that measurement
     problems: tuple[MachineProblem, ...] = ()
@@ -110,7 +110,7 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
     # the feeder is the process that feeds the watchdog and enforces a promise
     if not has_feeder(timing.watchdog_ms, timing.arbiters):
         return ()
-    # with `failover-time=compatible`, the nodes state no promises, and those of earlier releases are assumed
+    # with `failover-time=compatible`, the nodes state no promises, and those of earlier versions of quorate are assumed
     is_assumed = options.failover_time_ms == COMPATIBLE
     choose = assumed_promise if is_assumed else desired_promise
     promises = ((node.name, choose(cib, options, timing, node.name)) for node in settings.nodes)
@@ -135,7 +135,7 @@ class SplitBrainProtection(msgspec.Struct, frozen=True, kw_only=True):
     devices: tuple[Device, ...]
     # the time after which a lost node's watchdog is assumed to have fired; 0 if the cluster does not rely on it
     watchdog_wait_ms: int
-    policy: str  # no-quorum-policy
+    policy: str
     has_voting_arbiter: bool  # a voting arbiter decides between the partitions
     has_promises: bool  # the nodes promise to self-fence, so a failover needs no fence device
     both_may_continue: bool  # each partition may have quorum, or continues without it

@@ -119,7 +119,7 @@ def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding
 
 def _check_no_device(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if facts.options.watchdog_wait_ms and not protection.both_may_continue:
-        return  # the watchdogs are the fence device; `promises` reports nodes that have none
+        return  # the watchdogs are the fence device; the module `promises` reports nodes that have none
     alternative: Said = say("doctor.or-without-device") if protection.has_promises else ""
     remedy = say(
         "doctor.configure-devices" if facts.running is not None else "doctor.configure-devices-later",
@@ -306,6 +306,9 @@ def _has_only_bmcs(facts: Facts, node: str, devices: Sequence[Device]) -> bool:
 def _stopped_devices(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield the findings for fence devices that are not started anywhere in a running cluster. Such a device fails its
     monitor.
+
+    A node cannot be fenced if each of its fencing levels includes a stopped device. The devices of such a node are
+    critical.
     """
     if facts.running is None or not facts.running.status.quorate or facts.cib is None or facts.is_planned:
         return
@@ -465,7 +468,7 @@ def _check_fencing_delay(facts: Facts, protection: SplitBrainProtection) -> Iter
         return
     delays = [(device.id, name) for device in protection.devices for name in DELAY_OPTIONS if name in device.options]
     yield Finding(
-        code="head-start-short",
+        code="head-start-short",  # the fencing delay is too short
         severity=Severity.WARNING,
         problem=say(
             "doctor.head-start-short" if needed_s else "doctor.head-start-unknown", lead_ms=lead_ms, needed_s=needed_s

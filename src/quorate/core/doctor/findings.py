@@ -70,6 +70,7 @@ def split_remedy(text: str, names: Collection[str] = (), separators: str = ";:")
     )
 
 
+# Steps that say when or where to run a point's commands.
 _CONDITIONAL_STEP_CODES = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site")
 Level = Literal["ok", "notice", "warning", "error"]
 

@@ -91,7 +91,7 @@ def _problem_finding(problem: MachineProblem, node: str) -> Finding:
     elif problem.said:
         description, remedy = unpack_remedy(problem.said)
         description, remedy = as_sentence(description), as_sentence(remedy) if remedy else ""
-    else:  # from a node with an earlier release
+    else:  # from a node with an earlier version of quorate
         description, remedy = split_remedy(problem.text, separators=";")
     if problem.code == "arbiter-faulty" and any(error in in_words(description) for error in _FILE_ERRORS):
         remedy = remedy or say("doctor.see-arbiter-file")
@@ -197,8 +197,10 @@ def _blocks_services(wait: protocol.WaitReason, points: Sequence[Point]) -> bool
 
 
 def _split_message(wait: protocol.WaitReason) -> tuple[Said, Said]:
-    """Split the message of a wait into problem and remedy. A manager of another release may send no code, or one that
-    has no text here.
+    """Split the message of a wait into problem and remedy.
+
+    A manager that runs another version of quorate may send no message code, or a code that this version has no text
+    for.
     """
     if wait.said is not None and can_localize(wait.said, LANGUAGES[0]):
         return problem_and_remedy(wait.said)
@@ -356,6 +358,7 @@ def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
     for node in running.status.nodes if remotes else ():
         if node.supports_remotes or facts.cib is None:
             continue
+        # Remote nodes are configured, but this node's version of quorate does not support them.
         code = "doctor.remotes-wait" if node.synced else "doctor.kept-out"
         yield Finding(
             code="versions-differ",

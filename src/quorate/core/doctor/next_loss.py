@@ -45,11 +45,11 @@ class PinnedService(msgspec.Struct, frozen=True, kw_only=True):
     `reason` is one of:
 
     * "alone": there are no other nodes.
-    * "failed", "banned": it has failed on the `others`, or the operator has banned it from them.
-    * "unready": it may not be promoted on the `others`.
-    * "unhealthy": the `others` are unhealthy.
+    * "failed", "banned": it has failed on the nodes in `others`, or the operator has banned it from them.
+    * "unready": it may not be promoted on the nodes in `others`.
+    * "unhealthy": the nodes in `others` are unhealthy.
     * "apart": every other node runs a service that it must not run with. `others` names those services.
-    * "configured": the configuration excludes the `others`.
+    * "configured": the configuration excludes the nodes in `others`.
     """
 
     service: str
@@ -172,8 +172,9 @@ def _all_node_indexes(ws: WorkingSet) -> set[int]:
 def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | None) -> set[int]:
     """Return the indexes of the nodes that may run the resource now.
 
-    `cache` holds the results so far for the resources that it must run with; one that is still being computed forbids
-    nothing. If `cache` is None, those resources are assumed to move with it.
+    The result is limited to the nodes allowed for the resources that it must run with. `cache` holds their results so
+    far. While a resource's result is still being computed, its entry allows all nodes. If `cache` is None, those
+    resources are assumed to move with this one, and set no limit.
     """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         allowed = {index for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)}

@@ -1,10 +1,12 @@
 """The findings of `quorate doctor` about timeouts that do not fit what the agents of this cluster really need.
 
-A timeout is too short if the longest successful run took more than half of it, because a busy disk easily doubles that
-time, or if no run has ever finished in time. It is far too long if it is a hundred times the longest run and long
-enough for users to notice the outage, because the cluster waits that long when the agent hangs. A start or promotion
-may have to repair a database, so it may take two hours. A monitor that timed out while its other runs were quick has
-hung, so its timeout is not too short.
+A timeout is too short if no run has ever finished in time. It is also too short if the longest successful run took more
+than half of it, because a busy disk easily doubles that time. A monitor that timed out while its other runs were quick
+has hung, so its timeout is not too short.
+
+A timeout is far too long if it is a hundred times the longest run, and long enough for users to notice the outage. The
+cluster waits that long when the agent hangs. A start or promotion may have to repair a database, so up to two hours are
+accepted for it.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """The doctor's findings about the services of a running cluster: what is down, what the next node failure would take
-down, and what drills have found.
+down, and what drills (trial failovers, `quorate drill`) have found.
 
-The first two are converted from the points of `verdict`, the summary of the cluster's current state. A *point* is one
-statement of that summary. Its code names a message in `quorate.model.words.english.cluster`, and its `step` is what the
-operator should do next. A drill is a trial failover (`quorate drill`).
+The findings about current and possible outages are converted from the points of `verdict`, the summary of the cluster's
+current state. A *point* is one statement of that summary. Its code names a message in
+`quorate.model.words.english.cluster`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _FINDING_CODES: Mapping[str, str] = {
     "stuck": "service-blocked",  # blocked, so the cluster takes no further action
     "found-twice": "service-twice",
     "perhaps-twice": "service-twice",
-    "partly": "instance-failed",
+    "partly": "instance-failed",  # a clone does not run everywhere
     "next-failed": "no-other-node",
     "next-banned": "no-other-node",
     "next-unready": "no-other-node",  # no other instance may be promoted
@@ -49,7 +49,7 @@ _FINDING_CODES: Mapping[str, str] = {
     "in-part": "not-managed",  # the operator has stopped a member of a group
     "none-wanted": "not-managed",  # the operator has stopped all services
     "no-ticket": "ticket-elsewhere",
-    "failed-before": "failure-left",
+    "failed-before": "failure-left",  # an earlier failure has not been cleaned up
     "at-work": "not-settled",  # services are being started, stopped or probed
     "not-joined": "not-joined",
 }
@@ -180,6 +180,7 @@ def _commands(code: str, point: Point) -> tuple[str, ...]:
     if point.code == "perhaps-twice":
         return (f"crm resource cleanup {point.services[0]}",)
     if point.code == "found-twice":
+        # the cluster itself stops the duplicate instances
         is_resolved = isinstance(point.step, Sentence) and point.step.code == "cluster.ended-twice"
         return (f"crm resource stop {point.services[0]}",) if is_resolved else point.commands
     if code == "service-blocked":

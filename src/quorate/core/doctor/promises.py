@@ -1,11 +1,8 @@
-"""The doctor's findings about failover without a fence device: what the nodes promise, what that costs, and what
-prevents a promise.
+"""The findings of `quorate doctor` about failover that relies on self-fencing instead of a fence device.
 
-Terms:
-- promise: a node's guarantee to self-fence within `off_ms` of its last renewal. After that time, the other nodes may
-  start its services. An `off_ms` of 0 means no promise, and `reason` says what determined the time.
-- renewal: an answer from a majority of the votes, which restarts that time.
-- arbiter: a tie-breaker outside the cluster. Its *grant* is a lease on its votes.
+A node *renews* each time a majority of the votes answers it. Its *promise* is a guarantee to self-fence within `off_ms`
+of its last renewal, after which the other nodes may start its services. An `off_ms` of 0 means no promise. The
+promise's `reason` says what determined the time.
 
 In a running cluster, the promises are those that the nodes have stated. Otherwise they are derived from the options
 (`core/promises/choice`).
@@ -91,8 +88,8 @@ def _longest_ms(promises: Sequence[NodePromise]) -> int:
 def _failover_s(facts: Facts, off_ms: int) -> int:
     """Return the failover time for a promise, in whole seconds.
 
-    With the arbiter option `hold`, the active node holds the grant permanently. The failover must then also wait for
-    that lease to expire.
+    An arbiter is a tie-breaker outside the cluster that leases its votes. With the arbiter option `hold`, the active
+    node holds that lease permanently, so a failover must also wait for the lease to expire.
     """
     settings, timing = facts.settings, timing_of(facts.settings)
     leases = [
@@ -174,7 +171,9 @@ def _check_watchdogs(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[
 
 
 def _check_older_releases(facts: Facts) -> Iterator[Finding]:
-    """Yield advice if the failover time cannot be used because some nodes are not known to run a release with promises."""
+    """Yield advice if the failover time cannot be used because some nodes may run a quorate version that does not
+    support promises.
+    """
     for message in facts.running.status.banner_messages if facts.running is not None else ():
         if message.code in ("promise.older-release", "promise.not-met"):
             nodes = message.fields["nodes"]

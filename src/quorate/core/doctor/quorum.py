@@ -1,7 +1,7 @@
 """The findings of `quorate doctor` about which partition continues when the nodes lose contact.
 
-They cover quorum, no-quorum-policy, arbiters (external tie-breakers), quorate's two-node store, and the network paths
-that these share. A `SplitBrainProtection` summarizes the configured fencing and quorum settings.
+They cover quorum, no-quorum-policy, arbiters (external tie-breakers), quorate's two-node store, and single points of
+failure in the network. A `SplitBrainProtection` summarizes the configured fencing and quorum settings.
 """
 
 from __future__ import annotations
@@ -129,6 +129,7 @@ def store_findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[F
     if not facts.settings.store.nodes or facts.cib is None:
         return
     if facts.settings.quorum.two_node and not facts.settings.quorum.wait_for_all:
+        # a network split would make the store unavailable
         description, remedy = say("store.closed-by-a-cut"), say("store.set-wait-for-all")
         yield Finding(code=NO_WAIT_CODE, severity=Severity.WARNING, problem=description, where="[store]", remedy=remedy)
     if protection.fencing and any(device.agent not in DISK_AGENTS for device in protection.devices):

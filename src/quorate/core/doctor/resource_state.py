@@ -63,7 +63,8 @@ def enabled_members(group: Resource) -> list[Resource]:
 
 
 def state_of(rsc: Resource, failures: Collection[str]) -> State:
-    """Return the overall state of a resource. `failures` is `failed_resource_ids` of its working set."""
+    """Return the overall state of a resource. `failed_ids` is the result of `failed_resource_ids` for its working set.
+    """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return _primitive_state(rsc, rsc.history_id in failures)
     if rsc.kind is ResourceVariant.GROUP:

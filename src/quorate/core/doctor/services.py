@@ -71,8 +71,8 @@ def _check_dlm(cib: Cib) -> Iterator[Finding]:
 
 
 def _check_duplicate_addresses(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
-    """Yield a finding for each virtual IP that is configured twice. Two nodes would answer for it, and stopping one
-    resource takes it from the other.
+    """Yield a finding for each virtual IP that two resources configure. Two nodes could answer for the address, and
+    stopping one resource removes the address that the other needs.
     """
     names_by_address: dict[str, list[str]] = {}
     for primitive in primitives:
@@ -91,7 +91,9 @@ def _check_duplicate_addresses(cib: Cib, primitives: list[Element]) -> Iterator[
 
 
 def unmonitored_ids(cib: Cib, primitives: Iterable[Element]) -> list[str]:
-    """Return the ids of the primitives that have a single or a promoted instance, and no recurring monitor for it."""
+    """Return the ids of the primitives that lack a recurring monitor. Fence devices and identical clone instances are
+    left out. A promotable primitive needs a monitor for the promoted role.
+    """
     return [
         primitive.get("id", "")
         for primitive in primitives
@@ -201,7 +203,7 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             lines=(f"crm_resource --resource {name} --set-parameter lease_ms --parameter-value MILLISECONDS",),
         )
     if (pair_value(sets, "on_loss") or "nothing") != "nothing":
-        return  # whatever has not stopped goes down with its node
+        return  # on losing the lock, the node goes down together with any resource that has not stopped
     needed_ms = _longest_stop_ms(cib, successors, name)
     if needed_ms > plan.stop_ms:
         yield Finding(
@@ -233,8 +235,8 @@ def _longest_stop_ms(cib: Cib, successors: dict[str, set[str]], lock: str) -> in
 
 
 # Findings about placement: moves that were never cleared, clones that are not interleaved, and services without
-# stickiness. A value with a rule counts as set; the rule is not evaluated. A move with a lifetime expires by itself and
-# is not reported.
+# stickiness. An attribute that depends on a rule counts as set, without evaluating the rule. A move with a lifetime
+# expires by itself and is not reported.
 
 _PREFER, _BAN = "cli-prefer-", "cli-ban-"
 _CLONE_TAGS = ("clone", "master")

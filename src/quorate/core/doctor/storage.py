@@ -1,13 +1,11 @@
-"""The doctor's findings about dual-controller storage: configuration mistakes that break a takeover or lose data in it.
+"""The findings of `quorate doctor` about dual-controller storage: configuration mistakes that break a takeover or lose
+data during one.
 
 Terms:
 - storage set: a RAID set with its volumes. Its *home* is its preferred controller node.
 - claim: the resource that takes over the disks of a dead controller.
 - front: the resource that exports a volume. During a takeover it holds back the clients' requests, for at most
   `hold_limit`.
-
-The tools check the system files on every node, and report problems with the codes in `FILE_CODES`. These matter only if
-there is a storage set.
 """
 
 from __future__ import annotations
@@ -30,7 +28,7 @@ from .findings import CONFIGURATION, Finding, Severity, in_configuration
 
 CLIENT_TIMEOUT_MS = 30_000  # a client's SCSI layer gives up on a request after this time, unless configured otherwise
 PORT_MS_MAX = 5_000  # the longest acceptable time to detect that a network port is down
-FILE_CODES = (
+FILE_CODES = (  # problems in a node's system files; they matter only if there is a storage set
     "storage-lvm-filter",
     "storage-lvm-owner",
     "storage-udev-rules",
@@ -39,14 +37,14 @@ FILE_CODES = (
 )
 _EXPORT_CODES = {"storage-udev-rules", "storage-reservations"}  # these matter only if volumes are exported
 CODES = (
-    "storage-not-whole",
+    "storage-not-whole",  # the set is degraded
     "storage-no-home",
     "storage-no-claim",
-    "storage-claim-stays",
+    "storage-claim-stays",  # stickiness keeps a claim from returning to its controller
     "storage-order",
     "storage-no-notify",
     "storage-port-slow",
-    "storage-hold-long",
+    "storage-hold-long",  # `hold_limit` is not below the clients' timeout
     *FILE_CODES,
 )
 
@@ -212,8 +210,8 @@ def _check_export(cib: Cib, volume: Volume) -> Iterator[Finding]:
 
 
 def _check_port(cib: Cib, port: Port) -> Iterator[Finding]:
-    """Yield a finding if the stock agent retries too long before it reports a port as down. `NetworkPort` waits
-    deliberately and is not checked.
+    """Yield a finding if the ethmonitor agent retries too long before it reports a port as down. The `NetworkPort`
+    agent waits deliberately and is not checked.
     """
     element = cib.find_id(port.monitor)
     if element is None or element.get("type") != ETHMONITOR:
@@ -239,8 +237,8 @@ def _check_port(cib: Cib, port: Port) -> Iterator[Finding]:
         )
 
 
-# The finding for a storage set that serves files by NFS without an NfsClients resource. Nothing releases the state that
-# the server holds for its clients, so the set cannot move.
+# The finding for a storage set that serves files by NFS without an NfsClients resource. Without that resource, nothing
+# releases the open files and locks that the NFS server holds for its clients, so the set cannot move.
 
 NFS_CLIENTS = "storage-nfs-clients"
 # agent types: an NFS export, a mount, and NfsClients

@@ -1,20 +1,14 @@
-"""The verdict: a summary of the cluster's current state, as a list of statements (`Point`) with the most important
-first.
+"""The cluster's health summary: a list of statements (`Point`), with the most important first.
 
 The console, `crm_mon`, the doctor, the API and the metrics all show it. The order is: what is down, then what the next
-node failure would take down, then the rest. The first point is the overall answer, so it must be true on its own. Only
-what the manager or the CIB status knows is reported, and nothing that is already over.
+node failure would take down, then the rest. The first point is the overall answer, so it must be true on its own. A
+point's `step` is what the operator should do next.
 
-Terms:
-- manager: a node's main cluster process. `reply` is its status reply.
-- wait: something that the manager is waiting for. If `stops_all` is true, no resource is started meanwhile.
-- question: a request that an operator decide whether to fail over from a lost node.
-- step: what the operator should do next about a point.
-- pinned: a service that can run on no other node.
-- arbiter: a tie-breaker outside the cluster.
-- `Said`, `Sentence`: localized messages. `say` builds one from its code, and fields named `said` hold one.
+The summary is built from the CIB status and from `reply`, the status reply of the manager (a node's main cluster
+process). Problems that are already over are left out.
 
-The codes passed to `make_point` name messages in `quorate.model.words.english.cluster`.
+`say` builds a localized message (`Said`, `Sentence`) from its code. The codes passed to `make_point` name messages in
+`quorate.model.words.english.cluster`.
 """
 
 from __future__ import annotations
@@ -51,7 +45,7 @@ _UNDO_STEP = say("cluster.if-over")  # introduces a command that undoes an opera
 _ASSERTING_COMMANDS = (
     "stonith_admin --confirm",
     "quorate takeover",
-)  # these assert a fact, and help only if it is true
+)
 _DELIBERATE_WARNINGS = (  # warnings about settings that the operator chose
     "manager.fencing-off",
     "promise.fencing-off",
@@ -78,6 +72,7 @@ def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
     """Yield the points about what is down now."""
     reply, lost_nodes = cluster.reply, cluster.nodes_in("absent", "fencing")
     yield from multiple_active_points(cluster)
+    # `stops_all`: no resource is started during this wait
     if not _is_ignoring_quorum(reply) and (not reply.quorate or any(waiting.stops_all for waiting in reply.waiting)):
         yield _standstill_point(reply)
     if cluster.ws.stop_all:
@@ -130,6 +125,7 @@ def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
     )
     if unknown_services:
         names = tuple(rsc.id for rsc in unknown_services)
+        # a question asks the operator whether to fail over from a lost node
         asked_nodes = {question.node for question in reply.questions}
         is_fenced, awaits_decision = (
             {*unclean_nodes} <= {*cluster.nodes_in("fencing")},
@@ -185,8 +181,10 @@ def _transition_point(cluster: ClusterStates, names: tuple[str, ...]) -> Point:
 
 
 def _lost_node_commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str, ...]:
-    """Return the command that queries the device that failed to fence one of the nodes, or else the commands that
-    answer the failover question about the first of them.
+    """Return the commands to suggest for lost nodes.
+
+    If a device failed to fence one of them, the command queries that device. Otherwise, if the operator is being asked
+    whether to fail over from one of them, the commands give the two possible answers.
     """
     if device := _failing_device(reply, nodes):
         return (f"stonith_admin --query {device}",)
@@ -260,7 +258,9 @@ def _stopped_point(cluster: ClusterStates, down_services: Sequence[Resource], lo
 
 
 def _with_details(cluster: ClusterStates, services: Sequence[Resource], point: Point) -> Point:
-    """Return the point with these services, the reason of the first service that has one, and the step to take."""
+    """Return the point with details added: the services, why the first of them with a known reason is down, and the
+    step to take.
+    """
     reasons = (
         (rsc, reason) for rsc in services if (reason := down_reason(cluster, first_non_serving_member(rsc) or rsc))
     )
@@ -318,7 +318,8 @@ def _risk_points(cluster: ClusterStates) -> Iterator[Point]:
     yield from possibly_active_points(cluster)
     yield from _unfenceable_points(
         cluster
-    )  # This comes first, as in the doctor, because the risk remains after the offline nodes are back.
+    # this comes before the quorum risk, as in the doctor, because it remains after the offline nodes are back
+    )
     if missing_nodes := _absent_nodes_risking_quorum(
         reply
         # With these nodes absent, any further node failure is an outage, whether or not that node is fenced.
@@ -459,7 +460,7 @@ def _memory_points(cluster: ClusterStates) -> Iterator[Point]:
         yield Point(level="warning", message=shortage.message, services=shortage.services, commands=("quorate usage",))
 
 
-# The reason, the level of its point, and the command to suggest.
+# Why a service can run on no other node, the level of the point about it, and the command to suggest.
 _PIN_REASONS: tuple[tuple[str, Level, str], ...] = (
     ("failed", "warning", "quorate explain"),
     ("unready", "warning", "quorate explain"),
@@ -564,9 +565,10 @@ def _other_points(cluster: ClusterStates, earlier_points: Sequence[Point]) -> It
 
 
 def _needs_arbiter(cluster: ClusterStates, *, can_veto: bool) -> bool:
-    """Return whether the cluster needs an arbiter, because without its vote one more node failure loses quorum.
+    """Return whether the cluster depends on an arbiter (an external tie-breaker), because without its vote one more
+    node failure loses quorum.
 
-    If the arbiter `can_veto`, its silence counts as a veto as soon as a node is lost. That removes all the partition's
+    If the arbiter `can_veto`, its silence counts as a veto as soon as a node is lost. The partition then loses all its
     permissions, regardless of votes and policy.
     """
     reply = cluster.reply

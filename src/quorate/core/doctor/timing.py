@@ -54,7 +54,8 @@ def _check_leases(settings: Settings) -> Iterator[Finding]:
             description = say("doctor.lease-long", arbiter=arbiter.name, lease_ms=lease_ms)
         else:
             continue
-        is_for_token = arbiter.lease_ms <= advised_ms  # a shorter lease in the file would change nothing
+        # the token timeout forces the long lease, so a shorter `lease_ms` would change nothing
+        is_for_token = arbiter.lease_ms <= advised_ms
         yield Finding(
             code="lease-long",
             severity=severity,
@@ -75,6 +76,7 @@ def _check_disk_times(facts: Facts, protection: SplitBrainProtection) -> Iterato
             times = msgspec.structs.replace(
                 times,
                 fence_ms=_fencing_ms(facts.options, device),
+                # "letter_wait" is the poison-pill timeout
                 pill_timeout_ms=_int_parameter(device, "letter_wait"),
             )
         for problem in disk_timing.timing_problems(times):

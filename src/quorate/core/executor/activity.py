@@ -2,7 +2,7 @@
 
 The executor records the resources that are known to be active and those whose state is uncertain. It needs this record
 to stop all resources, to decide whether a resource may be restarted in place, and to hand over to the next manager (the
-node's main cluster process) in the same boot. A resource's `name` here is a pair (node, resource id).
+node's main cluster process) in the same boot. A resource's key is a pair (node, resource id).
 
 Two permissions of the partition matter here (`core/quorum`). `take_over` lets it start any resource. `keep` only lets
 it continue to run the resources that it already has. The current permissions arrive in a `Situation` event, as
@@ -25,12 +25,12 @@ from quorate.model.entries import AS_STARTED, ActionRequest, HistoryCleared
 from . import results
 from .queue import ResourceKey
 
-# Permission to begin an action is checked again at the moment of execution. Actions that stop or monitor a resource are
-# always allowed. An action that starts or promotes one needs the `take_over` permission. The `keep` permission is
-# enough if the resource has been here since this node last had `take_over`, because no other node can be running it (a
-# restart in place under no-quorum-policy=freeze, or while a lost node is still to be fenced). A fence device is needed
-# to obtain `take_over` in the first place, so it may start with only the permission to fence or to keep. A resource
-# with `requires=quorum` or `requires=nothing` also needs less (`model/cib/start_requirements`).
+# Permission is checked again when an action is about to run. Stops and monitors are always allowed. A start or a
+# promote needs the `take_over` permission, with three exceptions. (1) `keep` is enough if the resource has been here
+# since this node last had `take_over`, because no other node can be running it. This allows a restart in place under
+# no-quorum-policy=freeze, or while a lost node is still to be fenced. (2) A fence device may start with the permission
+# to fence or to keep, because it is needed to obtain `take_over`. (3) A resource with `requires=quorum` or
+# `requires=nothing` needs less (`model/cib/start_requirements`).
 
 STARTING_OPERATIONS = frozenset({"start", "migrate_from"})
 ACTIVATING_OPERATIONS = STARTING_OPERATIONS | {"promote"}
@@ -47,7 +47,7 @@ class HeldResources:
     def on_situation_changed(self, situation: Situation, active: dict[tuple[str, str], bool]) -> None:
         """Store the new situation and, while this node has `take_over`, record which resources it holds.
 
-        `active` maps each resource that is active here to whether it is promoted.
+        `is_promoted_by_key` has an entry for each resource that is active here.
         """
         self.situation = situation
         if self._may_take_over():
@@ -135,8 +135,9 @@ def with_running_parameters(
     `active_request` is the request by which the resource is known to be active here. `last_request` is the most recent
     request for it on this node. Either is None if unknown. Only stops, demotes and probes are changed.
 
-    A probe uses the parameters of the start. For example, an IP agent that is given a new address would not see the old
-    one. The digest of the result then tells the scheduler that a configuration change has not reached the resource yet.
+    A probe uses the parameters of the start, because with changed ones it could miss the resource: an IP agent that is
+    given a new address would not see the old one. The parameter digest of the probe's result then tells the scheduler
+    that the configuration change has not reached the resource yet.
 
     A resource that is no longer configured is stopped and probed with the parameters of its last request. Without
     parameters, an agent can neither stop it nor report that there is nothing to stop.
@@ -243,17 +244,17 @@ class Activity:
         return {**self._uncertain, **self.active, **starting}
 
     def restore(self, activities: Sequence[ActionRequest]) -> None:
-        """Record the resources that the previous manager process in this boot was running.
+        """Record the resources that the previous manager process in this boot was running, as uncertain.
 
-        They outlive that process, so they are stopped along with the others unless a probe or another action has
-        established their state.
+        Resources outlive the manager. Until a probe or another action establishes their state, they are included when
+        all resources are stopped.
         """
         self._uncertain = {(request.node, request.resource): request for request in activities}
 
     def resume(self, active: Mapping[str, bool], node: str) -> list[ActionRequest]:
         """Mark resources as active again if the history of this node (`node`) shows that they are still running.
 
-        `active` maps the names of these resources to whether each is promoted. Return the requests that activated them.
+        `is_promoted_by_name` has an entry for each such resource. Return the requests that activated them.
         """
         resumed = [
             (name, request) for name, request in self._uncertain.items() if name[0] == node and name[1] in active

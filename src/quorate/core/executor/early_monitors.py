@@ -3,11 +3,10 @@
 An event (`ServiceStopHint`) only brings the service's own recurring monitor forward; the agent still decides whether
 the service has failed. A service without such a monitor is not checked.
 
-This module decides which services an event concerns, when an event is ignored, and when a first failed result does not
-count yet. A failure does not count at first while the service is *supervised*, which means that a parent of the dead
-process, such as `mysqld_safe`, is alive. That parent may be restarting the service, and a poll every ten seconds would
-rarely have noticed the outage. A failed result may also be *held* back from the replicated log because the outage may
-be intentional. The rules for that are in `gaps`.
+There are two cases in which an early monitor's failure is not reported at once:
+- The service is *supervised*: a parent of the dead process, such as `mysqld_safe`, is alive and may be restarting it.
+  Regular polling would rarely have noticed such a short outage.
+- The outage may be intentional, so the result is *held* back from the replicated log. The rules for that are in `gaps`.
 """
 
 from __future__ import annotations

@@ -1,24 +1,19 @@
-"""Ensures that reacting to a service event never has a worse result than polling would have had.
+"""Tracks service outages that an event reported, so that reacting to the event never does more harm than polling would.
 
-Terms:
-- event: a notification from the kernel or systemd that a service may have stopped. It triggers an early run of the
-  monitor.
-- gap: a period in which the service is down.
-- hold: a failed monitor result is *held* while it is not yet written to the cluster's replicated log.
-- ban: the effect of a failed start, which keeps the resource off the node until the failure is cleared.
-- `Recovery`: how the cluster would recover from a failure. "restart" restarts the service on its node, and "move" moves
-  it. "lasting" cannot be undone, as with a promotion elsewhere, a fenced node or a blocked service. "polled" means that
-  monitoring on events is turned off.
-
-Events detect every gap, including an intentional one, such as a restart by an administrator or a package upgrade, which
-polling would usually miss. Therefore, from an event until the next regular monitor, the node:
-
-- holds back a failed monitor result, unless the service has crashed or would only be restarted in place,
+An *event* is a notification from the kernel or systemd that a service may have stopped. It triggers an early run of the
+monitor. Events reveal every outage (*gap*), including an intentional one that polling would usually miss, such as a
+restart by an administrator or a package upgrade. Therefore, from an event until the next regular monitor, the node:
+- *holds* a failed monitor result back from the replicated log, unless the service has crashed or would only be
+  restarted in place,
 - probes the service before the recovery stops it, because it may have come back since it failed,
 - retries a stop or a start of the recovery if it fails,
-- limits the ban from a start that still fails to this node, and has that ban cleared later,
+- limits the *ban* that a failed start causes to this node, and has that ban cleared later,
 - probes the service for a while after it was stopped here, because the person or script that stopped it may yet start
   it again.
+
+A `Recovery` says how the cluster would recover from a failure. "restart" restarts the service on its node, and "move"
+moves it. "lasting" cannot be undone, as with a promotion elsewhere, a fenced node or a blocked service. "polled" means
+that monitoring on events is turned off.
 
 The reasons are in docs/decisions/0301.
 """
@@ -123,8 +118,9 @@ class Gaps:
     def can_monitor_early(self, monitor: ActionRequest, recovery: Recovery) -> bool:
         """Return whether the monitor may run early.
 
-        Agents of promoted services delete their promotion score when they find the service down, so for them the
-        monitor run alone starts a failover.
+        It may not if the recovery cannot be undone, unless the service has crashed. The agent of a promoted service
+        deletes its promotion score when it finds the service down, so merely running the monitor would start a
+        failover.
         """
         return recovery != "lasting" or self._gaps[monitor.resource].cause == "crash"
 
@@ -223,7 +219,8 @@ class Gaps:
     def take_last_probe(self, request: ActionRequest) -> ActionRequest | None:
         """Return the monitor with which to probe the service before this action, or None if no probe is needed.
 
-        The stop would destroy the evidence that the gap has ended, and the failure would count permanently.
+        A service whose gap lasted too long may have come back before the recovery stops it. After the stop, nothing
+        could show that, and the failure would count permanently.
         """
         gap = self._gaps.get(request.resource)
         if (
@@ -238,8 +235,8 @@ class Gaps:
     def should_retry(self, request: ActionRequest, outcome: results.Outcome, now: int) -> bool:
         """Return whether to run a failed action again before reporting it to the cluster.
 
-        After a crash, a failed start is a reason to fail over at once. A failed stop gets the node fenced, so it is
-        worth a longer wait.
+        A start is not retried after a crash, because failing over at once is better then. A stop is retried for longer
+        than a start, because a failed stop gets the node fenced.
         """
         gap = self._gaps.get(request.resource)
         if gap is None or outcome[1] == TIMEOUT or now >= gap.monitor_due_at + RECOVERY_NS:
@@ -268,9 +265,9 @@ class Gaps:
     def _limit_ban(self, start: ActionRequest, gap: Gap, outcome: results.Outcome, now: int) -> results.Outcome:
         """Limit the ban that a failed start causes, and return the outcome to write to the log.
 
-        Until the service has started here again, "not configured" is treated as an error of this node only. The ban is
-        lifted only once; otherwise the service would retry a broken node forever. That one retry must not come sooner
-        than it would with polling.
+        The exit code "not configured" would ban the resource from all nodes, so it is reported as a generic error until
+        the service has started here again. A timer lifts the ban, but only once, or the service would retry a broken
+        node forever. The timer does not fire before the regular monitor would have been due.
         """
         resource = start.resource
         if not gap.has_failed_start and self._can_clear and restarts_on_failure(start):

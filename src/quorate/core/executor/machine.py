@@ -1,23 +1,16 @@
 """The executor of one node: a state machine that runs the actions committed to the cluster log and writes their results
 back to it.
 
-Terms:
-- manager: the node's main cluster process. The executor is one of its *parts* (components).
-- job: one run of an agent, queued or in progress. A *local* job is requested by the executor itself, not through the
-  log.
-- outcome: the tuple (rc, op-status, reason). A resource's `name` is the pair (node, resource id).
-- service event: a notification from the kernel or systemd that a service may have stopped. It triggers an *early* run
-  of the monitor. The event with which a failure began is its *onset*.
-- gap: the period after a service event in which the outage may be intentional, so that a failed result may be *held*
-  back from the log; see `gaps`.
+It is a component of the manager, the node's main cluster process. It decides when each action begins (one at a time for
+each resource, different resources in parallel), whether this node is still permitted to run it, when a monitor runs
+next, and whether its result has changed and must be logged. Each result enters the log exactly once. The scheduler and
+the controller decide which actions exist, `host` runs the agents, and `core/remotes` handles remote nodes.
 
-The executor decides when each action begins (one at a time for each resource, different resources in parallel), whether
-this node is still permitted to run it, when a monitor runs next, and whether its result has changed and must be logged.
-It also ensures that each result enters the log exactly once. `activity` tracks what may be running here, and `results`
-holds the results that wait for agent metadata.
+A *job* is one run of an agent, and its *outcome* is the tuple (rc, op-status, reason). A resource's key is the pair
+(node, resource id).
 
-It does not decide which actions exist (the scheduler and the controller do), how an agent is run (`host`), or what runs
-on remote nodes (`core/remotes`).
+When the kernel or systemd reports that a service may have stopped, its monitor runs *early*. The outage (*gap*) may be
+intentional, so a failed result may be *held* back from the log for a while; see `gaps`.
 
 Source: Pacemaker's executor, as its users see it: a state change cancels the resource's monitors, and monitors report
 changes.
@@ -236,8 +229,8 @@ class Executor(ManagerPart):
     def resume(self, active: Mapping[str, bool], last_call: int) -> None:
         """Adopt the cluster's knowledge about this node.
 
-        `active` maps the resources that are certain to run here to whether each is promoted. Call IDs continue from
-        `last_call`.
+        `is_promoted_by_name` has an entry for each resource that is certain to run here. Call IDs continue from
+        `last_call_id`.
         """
         self._last_call_id = max(self._last_call_id, last_call)
         for request in self._activity.resume(active, self.node):
@@ -496,8 +489,9 @@ class Executor(ManagerPart):
     def _skip_blocked_jobs(self, resource_queue: ResourceQueue, now: int) -> None:
         """Resolve the jobs that must not wait behind an agent that could not be killed.
 
-        `stop_all` continues with the other resources; this one is stopped once the agent has exited. Notifications are
-        skipped, so that the DC goes on to request the stop and that stop can fail.
+        A queued notification is reported as done, so that the DC goes on to request the resource's stop, which can then
+        fail. A stop from `stop_all` is counted as failed, so that `stop_all` continues with the other resources. That
+        stop stays queued and runs once the agent has exited.
         """
         for job in [job for job in resource_queue.jobs if job.request.operation == "notify"]:
             resource_queue.jobs.remove(job)

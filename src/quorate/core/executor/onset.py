@@ -1,10 +1,9 @@
-"""Finds the kernel or systemd event that marked the onset of a service's failure.
+"""Finds the onset of a service's failure: the kernel or systemd event with which it began.
 
-The result of the failed monitor carries that event to all nodes. Events can be false, so an event counts only if no
-monitor that began after it has found the service healthy.
+The result of the failed monitor carries that event to all nodes. Events can be false, so an event is discarded if a
+monitor that began after it finds the service healthy.
 
-This module only observes. `EarlyMonitors` and the functions beside it decide when a monitor runs and which of its
-results are logged.
+This module only observes. `early_monitors` decides when a monitor runs and which of its results are logged.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ TRIGGER_WINDOW_NS = (
     # not caused by it.
 )
 PENDING_MAX = 16  # per service; beyond that, a new event replaces the newest one
-# By agent class: the kind of event to report. The class `service` stands for a unit or for an init script.
+# The class `service` stands for a systemd unit or for an init script.
 _KINDS = {"systemd": "unit", "service": "service"}
 
 

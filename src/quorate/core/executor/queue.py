@@ -113,7 +113,7 @@ class SlowDiagnosis(msgspec.Struct, frozen=True):
     cause: Sentence | None  # a localized message, or None if no rule matches
     subject: tuple[str, ...]  # identifies the cause, so that the same cause is reported only once
     after_ns: int  # how long the action had been running
-    is_alive: bool  # whether the service is alive
+    is_alive: bool
 
     @property
     def message(self) -> Said:

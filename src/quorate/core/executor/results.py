@@ -54,7 +54,7 @@ NO_FACTS = ParameterFacts()
 
 
 def read_facts(xml: bytes) -> ParameterFacts | None:
-    """Read the parameter facts from an agent's metadata. Return None if `xml` is not valid metadata."""
+    """Return which parameters need a restart and which are secret. Return None if `xml` is not valid agent metadata."""
     try:
         metadata = parse_metadata(xml)
     except AgentError:
@@ -145,6 +145,7 @@ def degraded_outcome(request: ActionRequest, *, is_promoted: bool) -> Outcome:
     return (
         OCF_DEGRADED_PROMOTED if is_promoted else OCF_DEGRADED,
         COMPLETE,
+        # "told": the timeout is only reported, not treated as a failure
         say("slowness.told", time=f"{request.timeout_ms / 1000:g}s"),
     )
 

@@ -85,7 +85,7 @@ def manual_confirmation(
     refusal: Said = ""
     if target not in state.nodes:
         refusal = say("refusals.no-node", node=target)
-    # A graced node is up, but its manager (main cluster process) is gone.
+    # GRACED: the node is up, but its manager (main cluster process) is gone.
     elif is_present(presence) and presence is not Presence.GRACED:
         refusal = say("refusals.alive-fence-it", node=target)
     reason = refusal or say("reasons.confirmed-by", user=client)

@@ -1,21 +1,15 @@
 """Executes fencing requests: this node runs one job for each request that names it as the executor.
 
-This module decides when the next fence agent runs, what its exit status means, and when the request has succeeded or
-failed.
-
-Terms:
-- level: a fencing level, whose devices must all succeed. A *step* is one action of one of its devices.
-- host check: asking a device, by its `list` or `status` action, whether it can fence the target.
-- virtual device: a device that runs no agent, and only waits until the target has certainly self-fenced
-  (`watchdog_fencing`). Its `wait_ms` is not 0.
-- fence race: both partitions may fence each other. After a failure they retry in alternating time slots, their *turns*
-  (`turns`).
-- view: an agreed membership. A `Situation` has the current view and the partition's permissions (`rights`).
-- void: a result that says that the request became obsolete, not that it failed.
+A job tries the fencing levels in order. Each action of a level's device is a *step*. A *host check* first asks a
+device, by its `list` or `status` action, whether it can fence the target. A *virtual device* (one whose `wait_ms` is
+not 0) runs no agent, and only waits until the target has certainly self-fenced.
 
 A job continues only while the request is open, this node is permitted to fence, and the target has not rebooted. This
-is checked again before each agent run, also after a delay. While this node is between views, the job waits. A running
-agent is never interrupted, because half a reboot is worse than a whole one.
+is checked again before each agent run, also after a delay. While the nodes are agreeing on a new membership (a *view*),
+the job waits. A running agent is never interrupted, because half a reboot is worse than a whole one.
+
+In a *fence race*, both partitions may fence each other. After a failure they retry in alternating time slots, their
+*turns*.
 
 A device runs at most `pcmk_action_limit` actions at once; further ones are queued here. The device's own monitor is not
 counted, because a hung monitor must not hold up a fencing.
@@ -81,12 +75,12 @@ class FenceJob(msgspec.Struct):
 
     request: entries.FenceRequest
     deadline: int
-    acts_at: int  # When its fencing delay ends.
+    acts_at: int
     levels: tuple[FenceLevel, ...] = ()
-    level: int = -1  # The index of the current level; -1 before the first.
+    level: int = -1  # -1 before the first level.
     steps: list[FenceStep] = msgspec.field(default_factory=list)
-    step: int = 0  # The index of the current step.
-    tries: int = 0  # The number of tries of the current step.
+    step: int = 0
+    tries: int = 0
     runs: int = 0  # The number of agent runs so far, which makes their keys unique.
     agent_key: str = ""  # The key of the running agent; "" if none runs.
     step_began_at: int = msgspec.field(
@@ -97,7 +91,7 @@ class FenceJob(msgspec.Struct):
     check_tries: int = msgspec.field(default=0, name="questions")  # The number of tries of that host check.
     # Devices that are known to be able to fence the target.
     verified_devices: set[str] = msgspec.field(name="checked", default_factory=set)
-    waits_until: int = 0  # When the job's timer fires; 0 if it is not set.
+    waits_until: int = 0  # 0 if the job's timer is not set.
     awaited_agents: set[str] = msgspec.field(
         name="waits_for", default_factory=set
     )  # Agents whose metadata has not been loaded yet.
@@ -112,10 +106,10 @@ class FenceJob(msgspec.Struct):
     has_acted: bool = msgspec.field(default=False, name="acted")  # An agent has completed an action on the target.
     # The device that has just reported success, until the target is seen to have left the view.
     off_by: str = ""
-    off_at: int = 0  # When it reported that.
+    off_at: int = 0
     # The result has been submitted or is in the log. Later steps (`on` after `off`) are best effort.
     is_result_submitted: bool = msgspec.field(default=False, name="told")
-    reasons: list[Said] = msgspec.field(default_factory=list)  # Why each level so far has failed.
+    reasons: list[Said] = msgspec.field(default_factory=list)
     # The keys of running `status` probes that check whether the target is already off.
     status_probes: set[str] = msgspec.field(name="looks", default_factory=set)
 
@@ -642,9 +636,9 @@ class FenceExecution:
     def _verify_success(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Submit the result after a device has reported success, once the target has had time to leave the view.
 
-        A node that is off leaves the view, so a target that stays proves the device wrong. If it is an online member,
-        it receives the result and self-fences. Otherwise it would not receive the result, so it is not fenced and the
-        level fails.
+        A node that is off leaves the view, so a target that stays proves the device wrong. If that target is an online
+        member, the success is submitted anyway, because the target self-fences when it receives the result. Any other
+        target would not receive the result, so the level fails.
         """
         fence = state.fences.get(job.request.id)
         if self._is_missing_from_state(job, state) and now < job.deadline:
@@ -681,18 +675,18 @@ class FenceExecution:
         """Return whether the job's request is missing from the replicated state.
 
         This happens when this node has merged with other nodes, perhaps the target itself, and adopted their state. The
-        agent will power the target off anyway. So the request must be logged again, or the other nodes would take that
-        for a new loss and fence the target a second time.
+        running agent still powers the target off. Unless the request is logged again, the other nodes would see an
+        unexplained node loss and fence the target a second time.
         """
         request = job.request
         return request.id not in state.fences and state.boot_ids.get(request.target, "") == request.boot_id
 
     def _is_target_still_sending(self, job: FenceJob, state: ReplicatedState) -> bool:
-        """Return whether the boot that should have ended still sends messages, from its main cluster process or only
+        """Return whether the target, without having rebooted, still sends messages from its main cluster process or
         from its messaging engine.
 
-        This is always False for a virtual device, which has already waited for the target to stop, and for a device
-        that only revokes disk access, which leaves the reset to the node.
+        This is always False for a virtual device, which has already waited for the target to stop. It is also False for
+        a device that only revokes disk access, because the node then resets itself.
         """
         request, situation = job.request, self._situation
         record = state.nodes.get(request.target)
@@ -752,6 +746,7 @@ class FenceExecution:
         return True
 
     def _fail_job(self, job: FenceJob, now: int, *, reason: Said, void: bool = False) -> None:
+        """End the job without success. `void` marks the request as obsolete instead of failed."""
         self._submit_result(job, now, confirmed=False, device="", reason=reason, void=void)
         self._drop_job(job)
 

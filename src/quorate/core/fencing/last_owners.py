@@ -1,9 +1,9 @@
 """Tracks what each node was running in the last state that all members are known to share.
 
-When two partitions may fence each other, the one that runs more is favored (`race`). What a node runs is measured as
-its *load* (`Load`), so both partitions must compute the same loads. But a split is only noticed one token timeout after
-it happens. Until then the replicated log advances in one partition, or differently in both. If each used its own latest
-state, both might wait or both might fence at once.
+When two partitions may fence each other, the one with the higher *load* (the one that runs more) is favored (`race`).
+Both partitions must therefore compute the same loads. But a split is only noticed one token timeout after it happens,
+and until then the replicated log advances in one partition, or differently in both. If each used its own latest state,
+both might wait or both might fence at once.
 
 Each partition therefore uses the newest state that every member of the view (the agreed membership) has acknowledged.
 If the two still differ, it is only by what was in flight at the moment of the split.
@@ -44,7 +44,7 @@ def load_of_node(state: ReplicatedState, node: str, *, with_won: bool = False) -
 
 
 def won_load(cib: Cib, node: str) -> Load:
-    """Return the load from what the node's programs hold ("have won") in quorate's two-node key-value store.
+    """Return the load from the keys and claims that the node's programs hold in quorate's two-node key-value store.
 
     A key, such as the leader key of a Patroni primary, counts like a promoted instance. A claim (a name that a program
     has reserved for its node) counts like an instance.
@@ -138,7 +138,8 @@ class LastOwners:
         self.lost_members: frozenset[int] = frozenset()  # The ids of the members that were lost then.
         # The ids of all nodes that have shared a view (membership) with this manager process.
         self.seen_members: frozenset[int] = frozenset()
-        # The last shared view had a member of an older release, whose fencing delay leaves no time for retries.
+        # The last shared view had a member with an older quorate version, whose fencing delay leaves no time for
+        # retries.
         self.has_earlier_release = False
         self._members: frozenset[int] = frozenset()
         self._snapshots: deque[_LoadSnapshot] = deque(maxlen=SNAPSHOTS_MAX)
@@ -197,8 +198,8 @@ class LastOwners:
         return loads
 
     def leave_view(self, all_have: Callable[[int], bool]) -> None:
-        """Keep only the newest loads that all members share, when the view ends. `all_have` returns whether every
-        member has acknowledged an entry.
+        """When the view ends, keep only the newest loads that all members share. `is_acknowledged_by_all` takes the
+        index of a log entry.
         """
         while len(self._snapshots) > 1 and all_have(self._snapshots[1].index):
             self._snapshots.popleft()

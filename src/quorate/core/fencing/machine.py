@@ -1,28 +1,20 @@
 """The fencing state machine of one node: it requests fencing (as DC or for an operator), tracks the requests, and
 executes those assigned to it.
 
-Terms:
-- need: the state that a fencing must bring its target into, as (target, "on" | "down" | "off").
-- due request: a fencing that is needed but is not in the replicated log yet. Once there, it is *open* until it has a
-  result.
-- void: a result that says that the request became obsolete, not that it failed. A result `by_hand` is an operator's
-  confirmation.
-- late order: a fencing command for an earlier boot of the target.
-- fence race: both partitions may fence each other. One of them waits for a fencing delay, and after a failure they
-  retry in alternating *turns*.
-- refuted: a device is refuted, and then distrusted, if it has reported a node as off that kept running.
-- `Situation`: an event with the current membership and the partition's permissions (`rights`).
+A request is *due* until it is put into the replicated log, and then *open* until it has a result. A *void* result says
+that the request became obsolete, not that it failed. A result `by_hand` is an operator's confirmation that the node is
+off.
 
-This module decides when a request is put into the replicated log, when an open request makes a new one unnecessary, how
-long to wait before a retry, and when a request whose executor is gone has an unknown outcome. The scheduler and the
-operator decide which node is fenced and why. `plan` chooses the devices and steps, and `execution` runs them.
-
-A command to a fence device cannot be revoked, so it may hit a target that has rebooted in the meantime. That node boots
-again and need not be fenced for this (`race`).
+This module decides when a request is put into the log, when an open request makes a new one unnecessary, how long to
+wait before a retry, and when a request whose executor is gone has an unknown outcome. The scheduler and the operator
+decide which node is fenced and why. `plan` chooses the devices and steps, and `execution` runs them.
 
 A needed fencing is never given up. Each failure doubles the backoff (1 s to 60 s), and only success, a newer boot of
-the target or an operator's confirmation ends the retries. A request names the target's boot id, so that a node that has
-since rebooted is not fenced because of its earlier boot.
+the target or an operator's confirmation ends the retries.
+
+A request names the target's boot id, so that a node that has since rebooted is not fenced because of its earlier boot.
+But a command that was already sent to a device cannot be revoked, and may hit the new boot. After such a *late
+command*, the node boots again and need not be fenced (`race`).
 
 Source: docs/rules.md, "Rules of the log", rules 4 and 8.
 """
@@ -102,8 +94,9 @@ class Fencer(ManagerPart):
     def __init__(self, node: str, *, token_ms: int = 1_000) -> None:
         self.node = node
         self.token_ms = token_ms
-        self.last_owners = LastOwners()  # What each node ran before a split, which decides a fence race.
-        self._facts: dict[str, AgentCapabilities] = {}  # What each fence agent supports, by agent name.
+        # What each node ran before a split. It decides which partition wins if both try to fence each other.
+        self.last_owners = LastOwners()
+        self._facts: dict[str, AgentCapabilities] = {}  # By fence agent name.
         self._metadata_requested: set[str] = set()
         self._wall = WallTime()
         self._execution = FenceExecution(node, self._facts, self._wall, token_ms)
@@ -131,7 +124,7 @@ class Fencer(ManagerPart):
         # Send errors on this node's links, which lengthen its fencing delay.
         self._links = OwnLinks(node, token_ms)
         self.failover_reporter = FailoverReporter(node)
-        # The distrusted devices, as last reported: device -> the node that it falsely reported as off.
+        # Devices that reported a node as off although it kept running, as of the last report: device -> that node.
         self._refuted_devices: dict[str, str] = {}
         # The CIB's `configuration_changes` when the devices' agents were last read.
         self._configuration_changes = -1
@@ -389,7 +382,7 @@ class Fencer(ManagerPart):
             self._effects.append(fx.SetTimer(name=DUE_TIMER, at=now))
 
     def _report_refuted_devices(self, state: ReplicatedState) -> None:
-        """Report the devices whose success report has newly been refuted.
+        """Report each device that has newly been found to have reported a running node as off.
 
         Every node does this, because each keeps its own record of how well fencing works.
         """
@@ -447,7 +440,8 @@ class Fencer(ManagerPart):
         """Request a fencing for the DC's transition graph.
 
         The request is submitted at once, or after the backoff for earlier failures. It is not submitted if an open
-        request satisfies the same need. The outcome arrives as an `Applied(FenceResult)` for the target.
+        request brings the target into the same state. The outcome arrives as an `Applied` event with a `FenceResult`
+        for the target.
         """
         boot_id = state.boot_ids.get(target, "")
         count, last_failed_at = self._failures.get((target, boot_id, action == "on"), (0, 0))
@@ -538,7 +532,7 @@ class Fencer(ManagerPart):
             if self._find_open(need, state) is not None or any(
                 submitted_request.satisfies(need) for submitted_request in self._submitted_requests.values()
             ):
-                del self._due_requests[need]  # The other request satisfies this need too.
+                del self._due_requests[need]  # The other request has the same effect.
                 continue
             if need[1] == "off" and self._find_open((due_request.target, "down"), state) is not None:
                 continue  # Let the open request finish first: it would power the node on again.
@@ -561,7 +555,7 @@ class Fencer(ManagerPart):
                 until = until or self._late_orders.rejoin_deadline(due_request.target, due_request.boot_id, now)
                 if now < until:
                     self._report_postponed(due_request)
-                    retry_times.append(until)  # It is also checked again when the late order ends.
+                    retry_times.append(until)  # It is also checked again when the late command ends.
                     continue
             self._choose_executor_and_submit(due_request, now, state, situation)
             if need in self._due_requests:
@@ -635,6 +629,7 @@ class Fencer(ManagerPart):
         if position is None:
             self._execution.turns.pop(due_request.target, None)
             return due_request
+        # After a failed attempt, the partitions retry in alternating time slots, their turns.
         turns = self._execution.turns_against(due_request.target, due_request.boot_id)
         if attempt > 1 and turns is not None:
             delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
@@ -702,7 +697,7 @@ class Fencer(ManagerPart):
 
     @staticmethod
     def _find_open(need: RequiredState, state: ReplicatedState) -> FenceState | None:
-        """Return an open request that satisfies the need, or None."""
+        """Return an open request that brings its target into the required state, or None."""
         for fence in state.fences.values():
             request = fence.request
             if not fence.is_open or not action_satisfies(request.target, request.action, need):

@@ -2,11 +2,11 @@
 next boot.
 
 When nothing else prevents both partitions from fencing each other (two nodes without an arbiter as tie-breaker, or
-no-quorum-policy=ignore), one of them waits for a *fencing delay*. The partition that runs the services is *favored*: it
-should win, unless it knows that it is unhealthy. Both partitions have the same record of the last state that they
-shared (`last_owners`), so both agree on which is favored. But only a node itself knows the state of its own links, so
-being unhealthy must cost a longer delay than not running the services. After a failed attempt, the partitions retry in
-alternating time slots, their *turns* (`turns`).
+no-quorum-policy=ignore), one of them waits for a *fencing delay*. The partition that runs the services is *favored*,
+and should win unless it knows that it is unhealthy. Both agree on which is favored, because both have a record of the
+last state that they shared. Only a node itself knows the state of its links, so an unhealthy partition must wait longer
+than one that is merely not favored. After a failed attempt, the partitions retry in alternating time slots, their
+*turns*.
 
 The delay is as long as the winner's fencing needs. It adds to the outage when the active one of two nodes has died,
 unless the device reports that the node is already off (`execution`). `priority-fencing-delay` sets a different delay,
@@ -41,11 +41,10 @@ from .last_owners import LastOwners, Load, load_of_node
 from .turns import Turns
 
 # Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race. It
-# reports the fault to the other nodes while it still has a path to them. If the report arrives in time, the other node
-# need not wait at all. That is the usual case, because cables are normally pulled one after the other. When the link
-# recovers, the node withdraws its report, but the other node may miss that and still not wait. So this node goes on
-# counting as faulty until the other node must have received the withdrawal, and it withdraws nothing while the two are
-# separated.
+# reports the fault while it still has a path to the other node, which then need not wait at all. The report usually
+# arrives in time, because cables are pulled one after the other. When the link recovers, the node withdraws its report.
+# If the other node misses the withdrawal, it still does not wait. So this node counts as faulty until the withdrawal
+# must have arrived, and never withdraws while the two are separated.
 
 
 FAULTY_LINKS_ATTRIBUTE = "#faulty-links"  # A private attribute of the node that has the faulty links.
@@ -160,7 +159,7 @@ def power_off_ms(state: ReplicatedState, device: Device, devices: Iterable[Devic
 def measured_durations(state: ReplicatedState, devices: Iterable[Device]) -> dict[str, int]:
     """Return the duration of the slowest successful fencing for each agent, in milliseconds.
 
-    Older releases record only whole seconds, so one second is added for their results.
+    Older quorate versions record only whole seconds, so one second is added for their results.
     """
     agents = {device.id: device.agent for device in devices}
     durations: dict[str, int] = {}
@@ -206,7 +205,7 @@ def _login_ms(cib: Cib, device: str) -> int:
 UNHEALTHY_DELAYS = 2
 HEALTH_PREFIX = "#health"
 
-# A partition's load (see `last_owners.Load`), followed by its negated lowest node id.
+# A partition's load (resource priorities, promoted instances, instances), followed by its negated lowest node id.
 Weight = tuple[int, int, int, int]
 
 
@@ -214,7 +213,7 @@ class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
     """This partition's position in the fence race against a lost node."""
 
     delay_ms: int  # The fencing delay.
-    open_ms: int  # How long each turn of this partition stays open (see `turns`).
+    open_ms: int
     is_favoured: bool  # It was running more than the other partition.
     is_faulty: bool  # It knows of a fault of its own, or does not know what the target runs.
     is_target_faulty: bool  # The target has reported a fault of its own, and therefore waits.
@@ -260,11 +259,11 @@ def race_position(
     Return None if there is no race, or if devices have delays of their own. `faulty_links` is this node's own count of
     its faulty links.
 
-    A node that was offline before the split belongs to neither partition. If each partition counted that node for the
-    other, both would wait and then fence each other.
+    A node that was offline before the split belongs to neither partition. Otherwise each partition would count it as
+    part of the other one, so both would wait and then fence each other.
 
-    A newly started manager (main cluster process) that has not shared a view (membership) with the target does not know
-    what the target runs, and the target may be about to fence. It therefore waits like a node with a fault.
+    If this node's manager (main cluster process) has never been in a membership with the target, it does not know what
+    the target runs. The target may be about to fence, so this node waits as if it had a fault.
     """
     # `exclusive` means that no other partition can have permission to fence.
     if situation.exclusive or is_present(state.presence(target)):
@@ -304,7 +303,7 @@ def fencing_delay_ms(
     """Return how long the partition that should lose waits before it fences.
 
     The result is 0 if the configuration disables the delay or sets it on the devices. Both partitions must compute the
-    same time, so if the other one runs an older release, that release's formula is used.
+    same time, so if the other one runs an older quorate version, that version's formula is used.
     """
     if any(device.has_delay for device in devices):
         return 0
@@ -325,10 +324,11 @@ def partition_weight(
     """Return the weight of a partition: its resource priorities, promoted instances and instances. The lowest node id
     breaks a tie.
 
-    `shared_loads` is the load (what it runs) of each node at the time of the split. For a node that is not in
-    `shared_loads`, `with_won` also counts what its programs hold in quorate's two-node key-value store (`won_load`).
-    `with_won` is only for cases in which an arbiter decides. In a fence race both partitions must compute the same
-    weights, and members of an older release do not count the store.
+    `shared_loads` has what each node ran at the time of the split. Other nodes are counted from the current state.
+
+    For those other nodes, `include_store_load` also counts what their programs hold in quorate's two-node key-value
+    store. Set it only when an arbiter decides. In a fence race both partitions must compute the same weights, and older
+    quorate versions do not count the store.
     """
     names = list(nodes)
     loads = [
@@ -356,7 +356,7 @@ def node_id(state: ReplicatedState, name: str) -> int:
     return 0 if record is None else record.id
 
 
-# Late orders: fencing commands that hit a target which has rebooted since they were issued. A virtual machine reboots
+# Late commands: fencing commands that hit a target which has rebooted since they were issued. A virtual machine reboots
 # within seconds of a crash, and its hypervisor's API may take longer than that. The healthy node is then powered off
 # and is lost. If it were fenced for that, the next command would hit its next boot, and so on forever. So a node is not
 # fenced while a command for an earlier boot is still running, and a node that is lost just as such a command ends gets
@@ -373,7 +373,7 @@ class _LateOrder(msgspec.Struct):
 
 
 class LateOrders:
-    """Remembers the last successful late order for each target."""
+    """Remembers the last successful late command for each target."""
 
     def __init__(self, token_ms: int) -> None:
         self._notice_ns = waits.late_order_notice_ns(token_ms)
@@ -384,7 +384,8 @@ class LateOrders:
         self._orders[target] = _LateOrder(now, waits.late_order_boot_until(began_at, now))
 
     def rejoin_deadline(self, target: str, boot_id: str, now: int) -> int:
-        """Return until when this lost boot of the target need not be fenced, or 0 if no late order caused the loss."""
+        """Return until when this lost boot of the target need not be fenced, or 0 if no late command caused the loss.
+        """
         order = self._orders.get(target)
         if order is None:
             return 0
@@ -423,5 +424,7 @@ def late_order_deadline(
 
 
 def busy_executors(target: str, boot_id: str, state: ReplicatedState) -> set[str]:
-    """Return the nodes on which a late order hangs. A new request would be queued there by the device's action limit."""
+    """Return the nodes that are still running a late command. The device's action limit would make a new request wait
+    there.
+    """
     return {request.executor for request in _open_late_orders(target, boot_id, state)}

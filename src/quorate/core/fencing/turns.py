@@ -27,7 +27,7 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
     boot_id: str
     began_at: int = msgspec.field(name="began")  # The time of this partition's first request, in ns.
     delay_ns: int  # The fencing delay at that time.
-    open_ns: int  # How long each turn stays open.
+    open_ns: int
     is_favoured: bool  # This partition should win, unless it has a fault of its own.
     clear_until: int = 0  # Until this time (ns) the other partition is known to wait, regardless of the turns.
 

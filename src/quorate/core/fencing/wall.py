@@ -15,7 +15,7 @@ from quorate.model.zones import UTC, LocalTime, Zone
 class WallTime(msgspec.Struct):
     """The wall clock, extrapolated from the driver's last report."""
 
-    wall: int = 0  # The reported time, in seconds.
+    wall: int = 0
     at: int = 0  # The BOOTTIME of that report, in ns.
     zone: Zone = UTC
 

@@ -1,11 +1,11 @@
-"""Fencing without a device: the target self-fences, and the other nodes wait until its promise has expired.
+"""Fencing without a device: the target self-fences, and the other nodes wait until it must have done so.
 
 A *promise* is a node's guarantee that it runs no service a given time after it loses contact with a majority of the
-votes.
+votes. `manager/watchdog_waits` decides when a promise expires.
 
-Two virtual devices represent the wait. `watchdog` (`stonith-watchdog-timeout`) confirms that the node was reset.
-`(lapse)`, the expiry of the promise, comes after all other devices and confirms only that the node runs no service.
-`manager/watchdog_waits` decides when a promise expires.
+Two virtual devices represent the wait. The device "watchdog" (`stonith-watchdog-timeout`) confirms that the node was
+reset. The device "(lapse)" waits for the promise to expire. It comes after all other devices and confirms only that the
+node runs no service.
 
 Source: Pacemaker Explained, "Fencing" (watchdog-based self-fencing); docs/decisions/0500-self-fencing-promises.md.
 """

@@ -55,9 +55,7 @@ class DisconnectClient(msgspec.Struct, frozen=True):
 
 
 class PauseClient(msgspec.Struct, frozen=True):
-    """Pause (`held` is true) or resume reading from a client. A client is paused when it has sent more than can be in
-    flight.
-    """
+    """Pause or resume reading from a client. A client is paused when it has sent more than can be in flight."""
 
     client: int
     held: bool

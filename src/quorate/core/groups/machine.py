@@ -1,33 +1,28 @@
 """Process groups for applications, built on the engine's views and totally ordered messages.
 
-Terms:
-- engine: the membership and messaging layer. A *view* is its agreed list of members.
-- manager: the node's main cluster process. This layer sits between the engine and the manager, and passes the manager's
-  traffic through unchanged.
-- client: a local program that has asked to join a group. Its `member` id is a random number.
-- roster: the list of one node's group members.
-- settlement: the ID of the view in which rosters were last exchanged.
-- transitional: a node that comes from the same previous view as this one.
-- token: the number that identifies a submitted message.
+The *engine* is the membership and messaging layer, and a *view* is its agreed list of members. This layer sits between
+the engine and the manager (the node's main cluster process), and passes the manager's traffic through unchanged. Its
+*clients* are the local programs that join groups. It decides each group's views, which client receives which message,
+and how much of the engine's queue clients may use. The engine orders the messages, and the host handles sockets and
+slow readers.
 
-This module decides each group's views (the engine's view, restricted to the nodes where a program has joined), which
-client receives which message, and how much of the engine's queue applications may use. The ordering itself is done by
-any engine behind `model/engine/group.py`. Sockets and slow readers are handled by the host.
+When a new view contains nodes that did not come from this node's previous view, every node sends a *roster*, the list
+of its local group members. The last roster is delivered at the same point of the total order on every node. The view is
+then *settled*, and the groups get their new views. If nodes have only left, no rosters are needed and the group views
+follow at once.
 
-When a new view contains nodes that did not come from this node's previous view, every node sends a `Roster` of its
-local group members. Once all rosters are delivered, which happens at the same point of the total order on every node,
-the view is *settled* and the groups get their new views. If nodes have only left, no rosters are needed and the group
-views follow at once. Each submitted message names its settlement. Every node discards a message that is delivered in
-another settlement, so the sender submits it again once the view has settled.
+Each message carries the ID of the view in which rosters were last exchanged. If rosters have been exchanged again by
+the time it is delivered, or are being exchanged, every node discards it. The sender submits it again once the view has
+settled.
 
-A node takes part while its manager is joined to the engine. When the manager leaves, the programs on that node are
-notified that their membership has ended, and may join again.
+When the manager leaves the engine, the clients on that node are notified that their membership has ended, and may join
+again.
+
+Bounds: once 64 messages or 1 MiB from one client are queued, that client is no longer read. All clients together have
+at most 256 KiB in the engine's queue, and never more than a quarter of the room that the engine has reported. A message
+is at most 64 KiB.
 
 Source of the design: lightweight groups on top of view synchrony (as in Isis and Spread), implemented independently.
-
-Bounds: once 64 messages or 1 MiB from one program are queued, that program is no longer read. All programs together
-have at most 256 KiB in the engine's queue, and never more than a quarter of the room that the engine has reported. A
-message is at most 64 KiB.
 """
 
 from __future__ import annotations
@@ -64,7 +59,7 @@ _NAME = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.:-]{0,62}[A-Za-z0-9])?")
 
 
 class _Client(msgspec.Struct):
-    """A local program that has asked to join the group `name`."""
+    """A local program that has asked to join a group. It is identified in the group by a random member ID."""
 
     number: int
     member: int
@@ -98,17 +93,18 @@ class GroupLayer:
         self._clients: dict[int, _Client] = {}
         self._client_by_group: dict[str, _Client] = {}
         self._view: group.View | None = None
+        # the view in which rosters were last exchanged; None until the view has settled
         self._settlement: applications.RosterViewId | None = None
         self._awaited_rosters: set[NodeId] = set()  # nodes whose roster has not been delivered yet
-        # nodes that have shared every view with this one since the last settlement
+        # nodes that have shared every view with this one since the view last settled
         self._transitional_nodes: set[NodeId] = set()
         self._rosters: dict[NodeId, dict[str, int]] = {}  # by node: the member ID in each group
         self._changes = 0  # the joins and leaves so far in this view; part of a group view's ID
         self._in_flight: dict[int, _Submission] = {}
-        self._last_token = 0
+        self._last_token = 0  # a token is the number that identifies a submitted message
         self._outstanding_bytes = 0
         self._room_bytes = 0  # the free space in the engine's queue, as last reported
-        self._turn = 0  # the round-robin counter for choosing the next client
+        self._turn = 0  # for choosing the next client
 
     def update_names(self, names: Mapping[NodeId, str]) -> None:
         """Record nodes that were added or renamed. Names of removed nodes are kept, because a view may still contain
@@ -167,7 +163,7 @@ class GroupLayer:
                 self._effects.append(ToManager(event))
 
     def _on_view_changed(self, view: group.View) -> None:
-        transitional = set(view.transitional)
+        transitional = set(view.transitional)  # the nodes that come from the same previous view as this one
         self._transitional_nodes = (self._transitional_nodes & transitional) | {self._node}
         self._view = view
         self._changes = 0
@@ -223,7 +219,7 @@ class GroupLayer:
         message: applications.Joined | applications.Left | applications.MemberMessage,
         submission: _Submission | None,
     ) -> None:
-        """Apply a join, a leave or an application message that belongs to the current settlement."""
+        """Apply a join, a leave or an application message that was sent since the last exchange of rosters."""
         roster = self._rosters.setdefault(sender, {})
         is_member = roster.get(message.group) == message.member
         match message:
@@ -403,8 +399,8 @@ class GroupLayer:
     def _requeue(self, submission: _Submission) -> None:
         """Put a message that every node discarded back into its client's queue, at its original position.
 
-        A sender's messages keep their order, so all discarded messages come back before this node's roster does. No
-        later message has been sent yet.
+        This keeps the client's messages in order. The engine delivers all discarded messages before this node's roster,
+        and no later message is submitted until the view has settled.
         """
         client = self._clients.get(submission.client) if submission.client is not None else None
         if client is None or submission.send is None:

@@ -1,20 +1,16 @@
 """Connects arbitration (`core/arbitration`) to the rest of the manager, the node's main state machine.
 
-Terms:
-- arbiter: something other than a node that helps to decide which partition may continue. It grants a vote for the time
-  of a lease (a *grant*), objects to a node, or postpones a failover. Its answer is a *verdict*.
-- view: an agreed membership, reported by the *engine* (the membership process).
-- replica: this node's copy of the replicated log and state.
-- situation: the current membership and the partition's permissions (`rights`).
-- graced: a node that is up, but whose manager has exited and still has time to come back.
-- spared: a lost node that is expected back, because only its engine seems to have exited.
-
-This module passes facts from the replicated state to arbitration, and provides the arbiters' verdicts, from which the
-partition's permissions are computed.
+An *arbiter* is something other than a node that helps to decide which partition may continue. It leases a vote (a
+*grant*), objects to a node, or postpones a failover. This module passes facts from the replicated state to arbitration.
+In return it provides the arbiters' answers (*verdicts*), from which the partition's permissions (`rights`) are
+computed.
 
 It also acts when an arbiter objects to this node: the node stops its services, or reboots if the arbiter has the option
-`reboot`. A node that does not stop them in time is reset by its feeder, the process that feeds the watchdog
-(`core/promises`).
+`reboot`. If the services do not stop in time, the process that feeds the watchdog resets the node (`core/promises`).
+
+The *engine* is the membership process, and a *view* is a membership that it has agreed. A lost node is *spared* if only
+its engine seems to have exited, so that it is expected back. A node is *graced* if its manager has exited and still has
+time to come back.
 """
 
 from __future__ import annotations
@@ -214,10 +210,11 @@ class ArbitrationInputs(ManagerPart):
         """Forget the loss times that the new view invalidates, so that the waits for those nodes restart.
 
         A loss counts from the last moment at which any node of this partition saw the lost node. A node that joins now
-        may have been in a quorate partition with the lost node until now, so all loss times are dropped. They are kept
-        only if no such partition can have existed. That is so if the nodes that come from this node's previous view
-        (the transitional nodes) have so many votes that the rest cannot have quorum. The loss time of a node that is
-        back is always dropped.
+        may have been in a quorate partition with the lost node until now, so all loss times are dropped.
+
+        There is one exception. If the nodes that come from this node's previous view (the transitional nodes) have so
+        many votes that the rest cannot have had quorum, the times are kept. The loss time of a node that is back is
+        always dropped.
         """
         name_of = self._cluster.configuration.name_of
         view_nodes, transitional_nodes = ({name_of(i) for i in ids} for ids in (view.nodes, view.transitional))

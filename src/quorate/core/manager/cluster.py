@@ -47,10 +47,11 @@ class KnownCluster:
         # this node's replica of the log; None until the manager has started
         self.replica: Replication | None = None
         self.boot_id = ""
-        self.wall = 0  # the wall-clock time, in seconds
+        self.wall = 0  # in seconds
         self.local_time = LocalTime(0, UTC)  # the same time with its time zone, for date rules
         self.promises = PromiseTable()  # each node's promise to self-fence when it is cut off
-        # Members whose promise the options no longer ask for, but that have not been released from it yet.
+        # Members that have not been released from their promise to self-fence yet, although the options no longer ask
+        # for it.
         self.still_bound: tuple[str, ...] = ()
         self.still_bound_since = 0  # the index in this view's log since which `still_bound` is not empty
         # The last report of the feeder, the process that enforces the promise and feeds the watchdog.

@@ -4,15 +4,10 @@ Normally the node logs a shutdown request, and the DC allows it to leave ("lets 
 If there can be no DC, the node stops its services and leaves on its own. Services that are unmanaged or in maintenance
 keep running. If the node is not let go within `shutdown-escalation`, it leaves anyway.
 
-Terms:
-- manager: the node's main cluster process. `Departure` is one of its *parts* (components).
-- promise: a node's guarantee to self-fence within a known time once it is cut off. It is either *stated* by the node in
-  the replicated log, or *assumed* from the cluster options.
-- bound: a node is bound while other nodes may still rely on its promise. It is *released* when a majority of the votes
-  has recorded that the promise no longer applies.
-
-A node whose services keep running must first be released from its promise (rule 6 of
-docs/decisions/0500-self-fencing-promises.md).
+A node may have *promised* to self-fence within a known time once it is cut off. The promise is either *stated* by the
+node in the replicated log, or *assumed* from the cluster options. It *binds* the node while other nodes may rely on it.
+A node whose services keep running must first be *released* from it, which happens when a majority of the votes has
+recorded that the promise no longer applies (rule 6 of docs/decisions/0500-self-fencing-promises.md).
 """
 
 from __future__ import annotations
@@ -40,13 +35,15 @@ from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
 RECORDING_TIMER = "node-departure-recording"
-# Nodes that lose quorum through this node's departure promise a longer time, so that they can stop cleanly. They need
-# this node's vote to record that. It stays at most this long for them.
+# If this node's departure costs the other nodes their quorum, they extend their promised time so that they can stop
+# cleanly. They need this node's vote to record the new promise, so it stays for at most this long.
 RECORDING_NS = 3_000 * MILLISECOND
 
 
 class Departure(ManagerPart):
-    """The part of the manager that takes this node out of the cluster when it is asked to stop."""
+    """The component of the manager (the node's main cluster process) that takes this node out of the cluster when it is
+    asked to stop.
+    """
 
     EVENTS = (ev.StopRequested, ev.Applied, ev.EntryLost, ev.LeaveGranted, ev.Drained)
     TIMERS = (DEPARTURE_TIMER, RECORDING_TIMER)
@@ -219,7 +216,8 @@ class Departure(ManagerPart):
         """Return whether an assumed promise still binds this node, because a majority of the votes has not recorded its
         departure yet.
 
-        An arbiter (a voting third party) records it as a new *lineage*, which is a version of the cluster's state.
+        An arbiter (a voting third party) records the departure by storing a new version (*lineage*) of the cluster's
+        state.
         """
         return not self._cluster.promises.is_stated and self._is_still_bound(now)
 

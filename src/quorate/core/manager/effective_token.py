@@ -1,11 +1,10 @@
 """Tracks the longest token timeout that any node may still be using. The waits for lost nodes are computed from it.
 
-As in Corosync, the token is the time of silence after which a node is declared lost.
+As in Corosync, the token timeout is the time of silence after which a node is declared lost.
 
-After a change of the settings has finished, a node may use the former, longer token for a while: its engine (the
-membership process) learns of the change only after the log has it, and a node that was lost at that moment never learns
-of it. So the longer token stays in effect until all engines have switched, and for as long as a node is lost that may
-still use it.
+After the timeout has been shortened, a node may use the former value for a while. Its engine (the membership process)
+learns of the change only after the log has it, and a node that was lost at that moment never learns of it. So the
+longer timeout stays in effect until all engines have switched, and for as long as a node that may still use it is lost.
 """
 
 from __future__ import annotations

@@ -1,18 +1,16 @@
-"""Sends the feeder its terms: this node's promise, whether services may run here, and which answers count as a renewal.
+"""Sends the feeder, the real-time process that feeds the watchdog, its instructions (*terms*).
 
-Terms:
-- promise: the node's guarantee to run no services once `off_ms` have passed since the last renewal. The *owed* promise
-  is the one that the other nodes may rely on. The *requested* one, which the feeder is asked to enforce, is at least as
-  strong.
-- renewal: an answer from a majority of the votes. The *grant* (lease) of an arbiter, a voting third party, counts as
-  its answer.
-- feeder: the real-time process that feeds the watchdog and enforces the promise. Its instructions are its *terms*.
-- manager: the node's main cluster process.
-- view: an agreed membership. The *electorate* is the set of voters.
+The feeder enforces this node's *promise* to run no services once `off_ms` have passed since the last *renewal*, which
+is an answer from a majority of the votes. A lease (*grant*) from an arbiter, a voting third party, counts as its
+answer. The terms say what is promised, whether services may run here, and which answers count as a renewal. They hold
+two promises: the *owed* one, on which the other nodes may rely, and the *requested* one, which the feeder is asked to
+enforce and which is at least as strong.
 
 The terms come first among the effects of an event, so the feeder knows of a start before the agent runs (rule 2 of
-docs/decisions/0500-self-fencing-promises.md). With Corosync this module also obtains the renewals, because quorate's
-own heartbeats, which otherwise carry them, are not used. It does so with *pings*: log entries without content.
+docs/decisions/0500-self-fencing-promises.md).
+
+Renewals normally travel on quorate's own heartbeats. With Corosync there are none, so this module obtains renewals with
+*pings*: log entries without content.
 """
 
 from __future__ import annotations
@@ -86,7 +84,7 @@ class FeederLink(ManagerPart):
         self._terms: FeederTerms | None = None  # the terms that were sent last
         self._has_services = False
         self._activity_cache_key: object = None  # the cache key for `_has_services`
-        self._ping: tuple[entries.Noted, int] | None = None  # the ping in flight, and when it was sent
+        self._ping: tuple[entries.Noted, int] | None = None  # the ping, and when it was sent
         self._returned_ping_at = 0  # the send time of the last ping that came back in this view
         self._next_ping_at = 0
         self._peers: tuple[tuple[int, int], ...] = ()  # (node id, send time of the last ping it answered)

@@ -25,7 +25,7 @@ def initial_cib(configuration: ManagerConfiguration) -> Cib:
         # Pacemaker's schema cannot name the embedded engine: "heartbeat" was the name of an old cluster stack.
         ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
         # Only a new cluster gets `failover-time=auto`. An upgraded, imported or restored configuration lacks this
-        # option, so its nodes keep the time for a clean stop before they self-fence.
+        # option, so its nodes still get enough time for a clean stop before they self-fence.
         (
             "failover-time",
             AUTO,

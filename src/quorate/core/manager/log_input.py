@@ -74,9 +74,9 @@ class LogInput(ManagerPart):
 
 
 class OwnerRecorder(ManagerPart):
-    """Keeps the fencer's record of which node runs services (`fencing/last_owners`) in step with the log.
+    """Keeps the fencer's record of what each node runs (`fencing/last_owners`) in step with the log.
 
-    That record decides a fence race.
+    That record decides which partition wins if both try to fence each other.
     """
 
     EVENTS = (ev.Applied, group.ViewChanged, group.EngineGone, ev.Handled)
@@ -99,7 +99,7 @@ class OwnerRecorder(ManagerPart):
         return ()
 
     def _record_owners(self) -> None:
-        """Record the current owners. This is needed only where two partitions may both fence."""
+        """Record what each node runs now. This is needed only where two partitions may both fence."""
         cluster, replica = self._cluster, self._cluster.replica
         if (
             replica is not None
@@ -107,7 +107,7 @@ class OwnerRecorder(ManagerPart):
             and (cluster.electorate.shares_quorum or cluster.options.policy == "ignore")
         ):
             self._last_owners.record_loads(
-                # the two-node key-value store counts only if all members' releases count it
+                # the two-node key-value store counts only if the quorate versions of all members count it
                 replica.index,
                 cluster.state,
                 with_won=not replica.members_older_than(entries.WON_KEYS),

@@ -465,7 +465,7 @@ class Manager:
             saved_values = (self.settings.engine_change_until, self.promise_records.served_in)
             self._route(_DRAINED, now)
             if (self.settings.engine_change_until, self.promise_records.served_in) != saved_values:
-                # A manager that restarts meanwhile must not consider the other nodes lost.
+                # If the manager restarts during an engine change, it must not consider the other nodes lost.
                 self.restart_facts.save()
             self._route(_ANSWERS_DUE, now)
             return bool(self._outputs.inner_queue) or self.settings.awaits_engine != awaits_engine

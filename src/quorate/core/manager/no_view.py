@@ -64,8 +64,8 @@ class NoView(ManagerPart):
         return ()
 
     def _set_timer(self) -> None:
-        """Set or cancel the timer. While all nodes change their engine, a node may be without a view for longer, and
-        the others know that.
+        """Set or cancel the timer. While all nodes switch to another engine (the membership layer), the timeout is
+        extended, and the other nodes know that.
         """
         at = (
             None

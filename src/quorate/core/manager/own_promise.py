@@ -1,20 +1,16 @@
-"""Manages this node's promise to self-fence: what the feeder must enforce, what is stated in the log, and when a weaker
-promise may take effect.
+"""Manages this node's promise to self-fence, and decides when a change of that promise takes effect.
 
-Terms:
-- promise: the node runs no services once `off_ms` have passed since a majority of the votes last answered it (a
-  *renewal*). An `off_ms` of 0 promises nothing. A promise *covers* another if it is at least as strong.
-- stated, assumed: a promise is either stated by the node in the replicated log, or assumed from the cluster options, as
-  for earlier releases.
-- desired, owed, requested: the desired promise is the one that the options ask for. The owed one binds the node,
-  because others may rely on it. The requested one is the stronger of the two.
-- feeder: the process that enforces the requested promise with the watchdog.
-- recorded: a majority of the votes knows the promise. Nodes record it on disk. An arbiter (a voting third party)
-  records it as a new *lineage*, a version of the cluster's state, which `open_lineage` begins.
-- view: an agreed membership. `log.hellos` has its members.
+A node promises that it runs no services once `off_ms` have passed since a majority of the votes last answered it (a
+renewal). An `off_ms` of 0 promises nothing. The feeder, a separate process, enforces the promise with the watchdog. A
+node either *states* its promise in the replicated log, or the promise is *assumed* from the cluster options, as for
+earlier releases.
+
+The options determine the *desired* promise. The node is bound by the *owed* promise, on which other nodes may rely. The
+feeder is asked to enforce the stronger of the two. One promise *covers* another if it is at least as strong.
 
 A stronger promise is enforced and written to disk before it is stated (rule 5). A weaker one is stated first, and takes
-effect only when a majority of the votes has recorded it (rule 6). The rules are in
+effect only when a majority of the votes has *recorded* it (rule 6). Nodes record it on disk. An arbiter (a voting third
+party) records it by confirming a new version of the cluster's state, called a lineage. The rules are in
 docs/decisions/0500-self-fencing-promises.md.
 """
 
@@ -68,8 +64,8 @@ class OwnPromise(ManagerPart):
             NOTHING,
             NOTHING,
         )
-        self._statement: entries.PromiseStated | None = None  # the last statement in this view
-        # whether `_statement` was submitted to the log, and whether it was applied
+        # the last statement in this view (an agreed membership)
+        self._statement: entries.PromiseStated | None = None
         self._is_sent = self._is_applied = False
         self._serial = 0
         self._retry_at = 0
@@ -100,8 +96,8 @@ class OwnPromise(ManagerPart):
         """Return whether a later partition could still rely on this node's promise if the node left now with running
         services.
 
-        A stated promise ends when a new statement is recorded. An assumed one ends with the departure, if a majority of
-        the votes will know of it.
+        A stated promise ends when a new statement is recorded. An assumed one ends when the node leaves, provided that
+        a majority of the votes will know that it left. (`log.hellos` has the current members.)
         """
         cluster, table = self._cluster, self._cluster.promises
         if not table.owed.off_ms or cluster.log.members_older_than(PROMISES):
@@ -113,10 +109,10 @@ class OwnPromise(ManagerPart):
         )
 
     def awaits_others(self, now: int) -> bool:
-        """Return whether this node, which is leaving, should stay for another member.
+        """Return whether this node, which is shutting down, should stay for another member.
 
-        A member that loses quorum through the shutdowns promises a longer time, so that it can stop cleanly. It needs
-        this node's vote to record that promise.
+        If the shutdowns will cost a remaining member its quorum, that member first extends its promise, so that it has
+        time to stop its services cleanly. It needs this node's vote to record the extended promise.
         """
         cluster = self._cluster
         if not self._records.is_in_use or not cluster.situation.rights.quorate:
@@ -196,7 +192,9 @@ class OwnPromise(ManagerPart):
         return [*self._records.save(), *outputs, *self._send_statement(now)]
 
     def _is_configuration_known(self, now: int) -> bool:
-        """Return whether every later quorate partition will have the options from which this node's promise is assumed."""
+        """Return whether every later quorate partition will know the current options. This node's assumed promise is
+        derived from them.
+        """
         return self._cluster.log.is_configuration_committed and self._records.is_known_to_majority(
             self._cluster.situation.online, now
         )

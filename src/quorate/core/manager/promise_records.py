@@ -1,14 +1,12 @@
 """Keeps this node's table of all nodes' self-fencing promises up to date and on disk.
 
-Terms:
-- promise: a node's guarantee that it runs no services once it has been cut off for a set time. The node either states
-  it in the replicated log, or it is assumed from the cluster options.
-- view: one agreed membership. Each view has an epoch, which numbers its section of the log.
-- hello: a member's first message in a view. It carries that member's table.
-- lineage: an epoch of the log in which the configuration could be changed, comparable to a Raft term.
-- arbiter: a tie-breaker that is not a node. It records the newest lineage, and refuses its vote (its "grant") to
-  partitions with an older one.
-- term: a period of quorum (see `PromiseRecords._term`).
+A promise is a node's guarantee that it runs no services once it has been cut off for a set time. The node either states
+it in the replicated log, or it is assumed from the cluster options. At the start of each view (an agreed membership),
+the members exchange their tables in their first message, the hello.
+
+Each view has an epoch, which numbers its section of the log. A lineage is an epoch in which the configuration could be
+changed, comparable to a Raft term. An arbiter (a tie-breaker that is not a node) records the newest lineage, and
+refuses to grant its vote to a partition with an older one.
 
 This module decides when a promise counts as recorded by a majority of the votes (rule 6), and which lineage is
 presented to the arbiters (rule 7). It also makes this node self-fence if the other nodes presumed it off while it still
@@ -56,8 +54,8 @@ class PromiseRecords(ManagerPart):
         self._executor = executor
         # Grows with each change of the table, or of a node attribute on which a promise depends.
         self.version = 0
-        # The term since which this node has run services without a break, or the current term if it runs none. See
-        # `_term`.
+        # The term (period of quorum) since which this node has run services without a break, or the current term if it
+        # runs none.
         self.served_in: Term | None = None
         self._saved_table = b""  # the encoded table as it was last saved
         # The keys of the latest write of the table, and of the latest write that has reached the disk. They count
@@ -145,8 +143,8 @@ class PromiseRecords(ManagerPart):
         return not electorate.has_majority(other_nodes) and self._have_quorum(nodes, now, lineage=replica.epoch)
 
     def open_lineage(self, nodes: Collection[str], now: int) -> list[Output]:
-        """Make this view open a lineage, if these members need an arbiter for a majority and there is no lineage for it
-        to confirm yet.
+        """Open a new lineage in this view, so that an arbiter can confirm it. This is done only if these members need
+        an arbiter for a majority, and the view has not opened one yet.
         """
         replica = self._cluster.log
         if (
@@ -195,8 +193,8 @@ class PromiseRecords(ManagerPart):
         return []
 
     def restore_unpromised(self, node: str) -> None:
-        """Record that the previous manager of this boot lost the node in maintenance mode. If that manager had a table,
-        the table takes precedence.
+        """Record that an absent node promises nothing, because it was in maintenance mode when the previous manager
+        process of this boot lost it. A record in that manager's saved table takes precedence.
         """
         record = PromiseRecord(promise=Promise(reason="maintenance"), is_assumed=True, is_older_release=True)
         self._cluster.promises.records.setdefault(node, record)

@@ -78,8 +78,8 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     losses: tuple[Loss, ...] = ()  # the history of node losses, as in `Losses.history`
     # The nodes that change to another engine, and until when they may be offline (BOOTTIME ns).
     changing: tuple[tuple[str, int], ...] = ()
-    # When services were found that the cluster did not start under the current promise. This field and the next are
-    # restored into `FeederLink`.
+    # When this node found running services that the cluster had not started under the current promise. This field and
+    # the next are restored into `FeederLink`.
     found_at: int | None = None
     had_quorum: bool = False  # this node has had quorum at least once
     # the period of quorum since which this node has run services without a break (see `PromiseRecords`)
@@ -256,9 +256,8 @@ class RestartFacts(ManagerPart):
         The node will not hear what happens to the other nodes, so after its next start it has to find out again which
         are off and which may be running services.
 
-        `is_expected` says that no node relies on this one to self-fence any more.
-        `spared` names the services that keep running, when all others will have been stopped. If it is None, all keep
-        running.
+        `is_expected` is true if the other nodes no longer rely on this one to self-fence. `spared_services` names the
+        services that keep running while all others are stopped. If it is None, all keep running.
         """
         remaining_activities = tuple(
             activity for activity in self._executor.activities() if spared is None or activity.resource in spared

@@ -59,7 +59,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "hosts": RemoteHosts,  # after the executor, which reports at the start what was connected
     "absent": OfflineRemotePoller,
     "owner_notes": OwnerRecorder,
-    "fencer": Fencer,  # before the controller, which requests fencings from it in the same situation
+    "fencer": Fencer,  # before the controller, which asks it for fencings while handling the same event
     "controller": Controller,
     "alerts": Alerts,
     "waiting_for": WaitingFor,

@@ -61,7 +61,7 @@ class Updating(ManagerPart):
         self._is_due = False  # check again even if the inputs are unchanged
         self._step: tuple[object, ...] = ()  # identifies the current step, to time it
         self._step_since = 0
-        # the serial of the state that the last written step succeeds, and when that step was written
+        # for the last written step: the serial of the state that it replaces, and when it was written
         self._last_write = (-1, 0)
         self._number = 0  # counts the written steps, to make their request ids unique
         # identifies the last reported step; None before the first check

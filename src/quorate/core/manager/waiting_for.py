@@ -5,14 +5,10 @@ They go to the system log and to alerts only after they have lasted for `REPORT_
 no alert. The waits themselves are decided by quorum, arbitration, fencing and the controller.
 
 A cluster that starts after a power cut waits for every node (`wait_for_all`), because a node that it has not seen may
-be running services alone. A node that a fence device or an operator has confirmed as off runs no services, so the
-cluster does not wait for it (`is_accounted_for`).
+be running services alone. It does not wait for a node that a fence device or an operator has confirmed as off.
 
-Terms:
-- arbiter: a tie-breaker that is not a node. Its verdict is its answer to a request for its vote.
-- engine: the membership and messaging process.
-- promise: a node's guarantee to self-fence within a known time. The code calls the wait for that time "lapse".
-- sign: a sign of life, that is, evidence that a node outside the cluster is alive.
+An arbiter is a tie-breaker that is not a node. The engine is the membership and messaging process. A promise is a
+node's guarantee to self-fence within a known time.
 
 `say` builds a localized message from its code. The placeholder `look` holds a hint about what to check.
 """
@@ -442,6 +438,7 @@ class WaitingFor(ManagerPart):
                     message = say(
                         "manager.alive-lapse", node=name, sign=sign.description, seconds=seconds, remedy=sign.remedy
                     )
+                    # "lapse" is the wait for the node's promise to expire
                     yield ClusterWait(code="lapse", said=message)
                     continue
                 command = f"{CONFIRM_COMMAND} {name}"

@@ -97,8 +97,8 @@ class WatchdogWaits(ManagerPart):
     def unproven_nodes(self, expiries: Sequence[Expiry]) -> tuple[str, ...]:
         """Return the lost nodes that must not be presumed off although fencing is disabled.
 
-        Where nothing keeps two partitions apart anyway, `stonith-enabled=false` is the operator's statement that a lost
-        node is off.
+        There are none in a cluster whose partitions could run the same services anyway. There, `stonith-enabled=false`
+        is the operator's statement that a lost node is off.
         """
         cluster, options = self._cluster, self._cluster.options
         # `shares_quorum`: two partitions can be quorate at the same time
@@ -119,8 +119,8 @@ class WatchdogWaits(ManagerPart):
         """Return the lost nodes that are presumed off without proof, or None if the nodes of this cluster do not
         self-fence.
 
-        The controller sees a log entry before it sees the `Situation` that follows from the entry. So it needs this
-        explicit list of the nodes that it may presume off. It is not enough that a node is missing from `unproven`.
+        The controller sees a log entry before it sees the `Situation` that follows from the entry, so its list of
+        unproven nodes may be out of date. It therefore presumes a node off only if the node is listed here.
         """
         cluster = self._cluster
         if not cluster.configuration.self_fences:
@@ -139,9 +139,9 @@ class WatchdogWaits(ManagerPart):
         return tuple(name for name, promise in promises if promise.has_watchdog and promise.resets_when_idle)
 
     def _knows_all_promises(self, now: int) -> bool:
-        """Return whether the members have quorum without the nodes whose manager is absent.
+        """Return whether the nodes whose manager is running have quorum on their own.
 
-        Otherwise those nodes may be the only ones that know a node's latest promise.
+        Otherwise a node's latest promise may be known only to nodes whose manager is absent.
         """
         cluster = self._cluster
         online_presences = {

@@ -1,19 +1,16 @@
 """Computes the outcome of a membership round as a pure function, from the states of all members to the new view.
 
-Terms:
-- view: an agreed member list. A round is one attempt to agree on a view.
-- block: a numbered unit of the total message order.
-- run: one incarnation of a node's engine (the membership and messaging process).
-- submission: a sender's numbered request to have a block ordered.
-- mark: a high-water mark, the highest submission of a run that has been ordered.
-- cut: the highest number up to which the members that come from one old view together hold every block.
-- section: the part of the outcome that concerns one old view (`ViewCut`).
+A view is an agreed member list, and a round is one attempt to agree on a view. Within a view, senders make numbered
+submissions, which are ordered into numbered blocks. A run is one incarnation of a node's engine (the membership and
+messaging process), and its *mark* is its highest submission that has been ordered.
 
-For each old view that members come from, this module determines the cut, which member can supply which blocks, and
-which members go through the change together. It also merges the marks and chooses the protocol version.
+The members may come from several old views. For each old view, this module computes a *section* (`ViewCut`). It holds
+the *cut*, the highest number up to which those members together hold every block. It also says which member can supply
+which blocks, and which members go through the change together. Finally, the marks are merged and the protocol version
+is chosen.
 
 A member installs the new view only after it has delivered its old view exactly up to the cut. Two members that move
-from the same view to the same next view have therefore delivered the same messages, and a submission that any member
+from the same view to the same next view have therefore delivered the same messages. A submission that any member
 regards as ordered is never sent again.
 """
 

@@ -54,7 +54,6 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     # packets up to wire.PACKET_BYTES_MAX.
     mtu_bytes: int = 1400
     bytes_per_second: int = 0  # 0 means that sending is not paced
-    # this node's end, in the driver's notation; if it changes, the link counts as a different link
     # this node's end of the link (address or device, and parameters) as text; if it changes, the link counts as a
     # different link
     local_endpoint: str = msgspec.field(default="", name="own")

@@ -1,31 +1,28 @@
 """The failure detector, which tracks which peers are heard on which links.
 
 It decides when a link to a peer is up or down, when a peer is lost, and how long a link that was down stays on
-probation. The members of the view are chosen elsewhere (neighbourhood.py, messaging/rounds.py).
+probation. The members of the view are chosen elsewhere (neighbourhood.py, messaging/rounds.py). A beat is a heartbeat
+packet, the token is the failure detection timeout, and a run is one incarnation of a peer's membership process.
 
-A beat is a heartbeat packet, the token is the failure detection timeout, and a run is one incarnation of a peer's
-engine.
-
-* A link to a peer is up after three beats. After a loss, beats must arrive without interruption for `probation_ns`. That
-  time doubles (up to 32 s) with each loss of a link that was up for less than sixty tokens.
-* A loss is blamed on the link if the same run is heard again. A new run shows that the peer caused the silence. That
-  loss is not counted, and the new run is accepted after three beats on every link, however often the peer restarts. All
-  other nodes see the same new run, so they all readmit the peer at the same time.
-* A link goes down after `token_ns` of silence, on a good-bye packet, or when the peer restarts. A peer is heard while
-  any link to it is up.
-* When the settings change, links and peers are added and removed in place (`adopt`). Those that remain keep their
-  state.
-* After this node has stalled, no timeouts are checked until the queued packets have been processed (`check_timeouts_after`).
-* With `token_min_ms`, a peer is also lost when all its links are silent for `wait_ns`. That is the longest timeout that
-  any link in the cluster needs (steadiness.py), as announced in the peers' beats. All nodes therefore lose a peer at
-  the same moment, as they do with the token. Silence from before the end of a local stall does not count towards it
-  (`awake_since`).
-* In a two-node cluster, a link may be a direct cable, which loses its carrier when the peer loses power. A link to the
-  only peer therefore counts as silent once it has had no carrier for `NO_CARRIER_BEATS`, and half of `wait_ns` is then
-  enough on the other links. This does not apply while the timeout is the whole token, because a flapping carrier must
-  not cause a healthy peer to be lost each time.
-* A link may pass packets in one direction only. Packets for a peer are sent on links where the *peer* hears this node
-  (`send_links`). A peer that is heard but receives no messages is treated as lost (`declare_peer_lost`).
+* A link to a peer is up after three beats. It goes down after `token_ns` of silence, on a good-bye packet, or when the
+peer restarts. A peer is heard while any link to it is up.
+* After a loss, beats must arrive without interruption for `probation_ns`. That time doubles (up to 32 s) with each loss
+of a link that was up for less than sixty tokens.
+* A loss is blamed on the link only if the same run is heard again. A new run shows that the peer caused the silence, so
+it is accepted after three beats on every link, however often the peer restarts. All other nodes see the same new run,
+and readmit the peer at the same time.
+* When the settings change, links and peers are added and removed in place. Those that remain keep their state.
+* After this node has stalled, no timeouts are checked until the queued packets have been processed.
+* If `token_min_ms` is set, the timeout adapts: a peer is also lost when all its links are silent for the longest
+timeout that any link in the cluster needs (steadiness.py). The peers announce their timeouts in their beats, so all
+nodes lose a peer at the same moment, as they do with the token. Silence from before the end of a local stall does not
+count.
+* In a two-node cluster, a link may be a direct cable, which loses its carrier when the peer loses power. Such a link
+counts as silent once it has had no carrier for `NO_CARRIER_BEATS`. Half of the adaptive timeout is then enough on the
+other links. This shortcut is not used while the adaptive timeout equals the token, so that a flapping carrier does not
+cause a healthy peer to be lost each time.
+* A link may pass packets in one direction only. Packets for a peer are sent on links where the *peer* hears this node.
+A peer that is heard but receives no messages is treated as lost.
 """
 
 from __future__ import annotations
@@ -275,7 +272,7 @@ class FailureDetector:
 
     @property
     def own_wait_ns(self) -> int:
-        """The silence that this node's links may show without being lost. It is the token if the token does not adapt."""
+        """The longest timeout that any of this node's links needs. It is the token if the token does not adapt."""
         if not self._configuration.token_min_ms:
             return self._configuration.token_ns
         links = [link for peer in self.peers.values() for link in peer.links.values()]

@@ -42,14 +42,14 @@ class Neighbourhood:
         # like `_direct_reports`, but also with the peers that were lost less than a token ago
         self._reporters: dict[int, _PeerReport] = {}
         self._shunned: dict[int, int] = {}  # by node: the time until which it is shunned
-        # the shunned nodes that have resumed from a pause (see `set_aside`); never iterated over
+        # the shunned nodes that have resumed from a pause; never iterated over
         self._set_aside: set[int] = set()
         self._cache_key: object = None
         self._cached_members: tuple[int, ...] = (own_id,)
         self.version = 0
 
     def adopt(self, token_ns: int) -> None:
-        """Adjust to new settings. The failure detector must already have adopted them."""
+        """Adjust to new settings. The failure detector must already use them."""
         self._token_ns = token_ns
         for peer in [peer for peer in self._direct_reports if peer not in self._detector.peers]:
             del self._direct_reports[NodeId(peer)]
@@ -104,7 +104,7 @@ class Neighbourhood:
         self._set_aside.add(peer)
 
     def readmit(self, peers: Iterable[int]) -> bool:
-        """Stop shunning those of `peers` that were set aside, and return whether there were any.
+        """Stop shunning those of `peers` that were shunned after a pause, and return whether there were any.
 
         `peers` are the nodes that another resumed node is waiting for, so two nodes that wait for each other return
         together.
@@ -180,8 +180,8 @@ class Neighbourhood:
     def reports_to_relay(self, my_view: ViewKey) -> tuple[tuple[tuple[int, int], ...], tuple[RelayedRow, ...]]:
         """Return what this node relays about the peers that it hears.
 
-        The first item has (peer, `since`) for each peer whose view and connectivity equal this node's. The second has a
-        full row for each other peer.
+        The first item lists the peers whose view and connectivity equal this node's, each with its seniority (the
+        counter of the view in which it joined). The second has a full row for each other peer.
         """
         own_group = frozenset(self._detector.heard_peers) | {self._own_id}
         matching_peers = []
@@ -247,11 +247,12 @@ def _has_same_relayed_reports(previous: Heartbeat, beat: Heartbeat) -> bool:
 # to wait and displaces none of them, however often it tries. A partition without a majority may lose a member to a
 # larger one, because it could do nothing anyway.
 #
-# The search for each clique takes at most STEPS_MAX steps (nodes that all hear each other need one step each). After
+# The search for each clique takes at most `STEPS_MAX` steps (nodes that all hear each other need one step each). After
 # that, the best clique found so far is used.
 
 STEPS_MAX = 2048
-NEWCOMER = 1 << 63  # the `since` of a node without a view; later than any view counter
+# stands in for the joining view counter of a node without a view; later than any view counter
+NEWCOMER = 1 << 63
 
 _Rank = tuple[int, int, tuple[int, ...], tuple[int, ...]]
 

@@ -4,18 +4,16 @@ The engine does the job of Corosync: membership and totally ordered messages. It
 cluster process. The driver is the program that runs the engine and does its I/O. model/engine/group.py defines the
 contract with the manager, and interface.py the duties of the driver.
 
-This module dispatches each event to the engine's parts (failure detector, neighbourhood, view changes, ordered
-delivery). It also builds the heartbeats, detects stalls of this process, and reports the status.
+This module dispatches each event to the engine's parts: the failure detector, the neighbourhood (which node hears
+which), view changes and ordered delivery. It also builds the heartbeats, detects stalls of this process, and reports
+the status and network problems (diagnoses).
 
 Terms:
 - beat: a heartbeat packet. A large beat is padded to a full packet, to test the path's MTU.
 - view: an agreed member list. Its coordinator is the node that numbers the messages.
 - token: the failure detection timeout.
 - run: one incarnation of an engine.
-- neighbourhood: the record of which node hears which.
-- epoch: the version number of the cluster-wide settings.
-- changeover: the period in which both the old and the new settings are in use.
-- diagnosis: a report of a network problem for the log and the manager.
+- changeover: the period in which both the old and the new settings are in use. Settings are numbered by their epoch.
 
 Source of the design: view-synchronous group communication with a coordinator that numbers the messages of each view
 (extended virtual synchrony). docs/engine.md describes it.

@@ -128,8 +128,7 @@ class SendPacket(msgspec.Struct, frozen=True):
 class StoreCounter(msgspec.Struct, frozen=True):
     """Store this number durably. The view counters (which number the memberships) of all later runs must be higher.
 
-    If `is_used` is true, a view depends on the stored value, and the effects after this one must wait for the write.
-    Otherwise they do not wait.
+    `is_used` is true if a view depends on the stored value. The effects after this one must then wait for the write.
 
     This effect occurs about once in a thousand views. It also occurs after each start of a node, because the counter
     then begins above all earlier ones.

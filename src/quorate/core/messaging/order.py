@@ -89,9 +89,7 @@ class OrderLog:
 
 
 class _Stream:
-    """The blocks that one sender has submitted in this view. `expected` is the next stream number; later blocks wait in
-    `early`.
-    """
+    """The blocks that one sender has submitted in this view. Blocks that arrive ahead of their turn wait in `early`."""
 
     def __init__(self) -> None:
         self.expected = 1

@@ -1,27 +1,22 @@
 """Totally ordered delivery of messages across successive views, and the record of which managers take part.
 
-This is part of the engine, the node's messaging layer. Its client is the manager, the node's cluster manager process.
+This is part of the engine, the node's messaging layer. Its client is the manager, the node's cluster manager process. A
+view is an agreed member list. core/messaging/rounds.py decides who is in a view and when it changes.
 
-Terms:
-- view: an agreed member list. A round is one attempt to agree on the next view, and ends with an `Install` packet.
-- submission: a message that the manager has handed to the engine. The manager labels it with a number, its `token`.
-- token timeout: the failure detection timeout. Constants that end in `_TOKENS` are multiples of it.
-- block: the unit of the total order. Messages are packed or split into blocks. A block is *stable* once all members
-  have received it.
-- cut: the last block number of the old view, as given in the `Install` packet.
-- narrow: a view is narrow while its traffic has to use a slow link, such as a serial line.
-- run: one incarnation of a node's engine.
-- mark: the number of the last delivered submission of one run.
+The manager hands over messages (submissions), each labelled with a number, its `token`. They are packed or split into
+blocks. A member sends its blocks to the view's coordinator, and resends them until it sees them in the order. The
+coordinator numbers the blocks (order.Sequencer) and multicasts them. Each member delivers them in that order as soon as
+there is no gap. A block is *stable* once all members have received it. Nothing waits for a timer unless a packet was
+lost.
 
-This module decides what is sent, numbered, delivered and reported to the local manager within a view, how a view is
-closed (`freeze`, `state_packet`), and how the next one is installed (`prepare`, `complete`). core/messaging/rounds.py
-decides who is in a view and when it changes.
+A round, one attempt to agree on the next view, goes through these steps:
+1. `freeze` suspends the view, and `state_packet` reports what this node has.
+2. An `Install` packet names the *cut*, the last block number of the old view. `prepare` fetches the missing blocks up
+   to it. No other block is delivered, numbered or accepted meanwhile.
+3. `complete` installs the next view.
 
-The view's coordinator numbers the blocks (order.Sequencer) and multicasts them, and each member delivers them in that
-order as soon as there is no gap. A member sends its own blocks to the coordinator in a separate stream for each view,
-and resends them until it sees them in the order. Nothing waits for a timer unless a packet was lost.
-
-Between `freeze` and `complete`, nothing is delivered, numbered or accepted, except the blocks up to the cut.
+A run is one incarnation of a node's engine, and its mark is the number of its last delivered submission. Constants that
+end in `_TOKENS` are multiples of the token timeout (the failure detection timeout).
 """
 
 from __future__ import annotations
@@ -706,8 +701,8 @@ class OrderedDelivery:
     def check_unresponsive(self, now: int) -> tuple[NodeId, ...]:
         """Return the members that do not receive this node's messages. This is called with each heartbeat.
 
-        While such a member is in the view, no message becomes stable, and soon none is delivered. The timeout of a
-        member that was waiting on a slow line restarts when a fast link comes back.
+        While such a member is in the view, no message becomes stable, and soon none is delivered. A member's timeout
+        restarts when the view moves between a slow line and a fast link.
         """
         progress: dict[int, int] = {}
         timeout_ns = (

@@ -28,8 +28,9 @@ class HeartbeatRenewals:
     def on_echo(self, peer: int, beat: wire.Heartbeat, sent_at: int, now: int) -> None:
         """Count an echo, unless the peer is in another view or has agreed to leave this one.
 
-        While this node has no manager, only peers that have stayed with it since it last had one count. Any other peer
-        may have declared it stopped, and only a manager would find that out.
+        While this node's manager (its main cluster process) is absent, an echo counts only if the peer has shared every
+        view with this node since the manager was last there. Any other peer may have declared this node stopped, and
+        only a manager would find that out.
         """
         delivery = self._delivery
         if delivery.view is None or beat.view != delivery.key or beat.flags & wire.FLAG_FROZEN or sent_at > now:

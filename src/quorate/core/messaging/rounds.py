@@ -244,8 +244,8 @@ class ViewChanges:
     def _is_ahead(self, node: NodeId) -> bool:
         """Return whether a node has newer settings than this one.
 
-        A node with newer settings does not drop any member in favour of a node with older settings. It first sends that
-        node the new settings. This delays its proposal, but is no reason for this node to form a view alone.
+        Such a node may be slow to propose a view. It does not drop any member in favour of a node with older settings,
+        and first sends that node the new ones. That delay is no reason for this node to form a view alone.
         """
         peer = self._detector.peers.get(node)
         return peer is not None and bool(peer.token_ms) and peer.epoch > self._configuration.epoch

@@ -4,8 +4,8 @@ A promise is a node's guarantee that its services are off within `off_ms` after 
 majority). The feeder, which feeds the watchdog, enforces it. An arbiter is an external tie-breaker, which gives its
 vote as a time-limited grant.
 
-An option only makes a node request a promise. `manager/own_promise` decides when the node may switch to a weaker one.
-The doctor (the cluster's health check) and `quorate prove` also use this module.
+This module only computes which promise the options ask for. `manager/own_promise` decides when the node may switch to a
+weaker one. The doctor (the cluster's health check) and `quorate prove` also use this module.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ FRESH_TOKENS = 2  # a renewal counts as fresh for this many token timeouts
 FRESH_MS_MIN = 2_000  # an arbiter's grant is renewed once a second, regardless of the token timeout
 WATCHDOG_MS_MIN = 2_000
 WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's device that represents the watchdogs of the nodes in its list
-# after this many token timeouts, a software release without promises has noticed that it is cut off
+# an older quorate version, which has no promises, notices within this many token timeouts that it is cut off
 _DETECTION_TOKENS = 4
 
 
@@ -118,10 +118,10 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str
 
 
 def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
-    """Return the promise of a node that the others need for quorum, because some nodes were shut down.
+    """Return the promise of a node on which quorum depends, because other nodes were shut down.
 
-    No service can fail over from such a node anyway. The next shutdown of another node costs this node its quorum, and
-    it should then have time to stop its services instead of being reset.
+    No service can fail over from such a node anyway. If one more node shuts down, this node loses quorum. Its promise
+    is extended so that it then has time to stop its services instead of being reset.
     """
     usual_promise = desired_promise(cib, options, timing, node)
     if not usual_promise.off_ms or (usual_promise.resets_when_idle and not _is_in_maintenance(cib, options, node)):
@@ -138,9 +138,9 @@ def assumed_promise(
 ) -> Promise:
     """Return the promise that is assumed for a node that has not stated one.
 
-    A node with a release that has no promises is off within this time, and waits the same time for other nodes. It has
-    to notice that it is cut off, wait for its arbiter, and stop its services. If its manager hangs, the watchdog resets
-    it.
+    A node with an older quorate version, which has no promises, is off within this time, and waits the same time for
+    other nodes. It has to notice that it is cut off, wait for its arbiter, and stop its services. If its manager hangs,
+    the watchdog resets it.
 
     `is_unarmed` says that the node's watchdog could not be armed.
     """

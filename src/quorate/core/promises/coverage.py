@@ -11,8 +11,8 @@ from quorate.model.entries import ActionRequest
 
 
 def needs_quorum(meta: Mapping[str, str]) -> bool:
-    """Return False for the start of a resource with `requires=nothing`. It may run anywhere at any time, so no node is
-    reset because of it.
+    """Return whether a resource with these meta attributes needs quorum. One with `requires=nothing` does not: it may
+    run anywhere at any time, so no node is reset because of it.
     """
     return meta.get(start_requirements.START_REQUIRES) != start_requirements.NOTHING
 

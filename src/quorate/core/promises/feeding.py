@@ -22,7 +22,7 @@ from quorate.model.promises import NOTHING, FeederReport, FeederState, FeederTer
 from quorate.model.sentences import Sentence, say
 
 CHECK_NS = 500 * MILLISECOND  # between two checks of the feeder
-# while the watchdog is not fed, so that a late renewal can still save the node
+# the interval while the watchdog is not fed; it is short so that a late renewal can still save the node
 URGENT_CHECK_NS = 100 * MILLISECOND
 FEEDER_SILENT_NS = 3 * SECOND  # a feeder that has not checked for this long is not enforcing anything
 WATCHDOG_MS = 5_000  # the watchdog timeout in the shortest promise that a node makes by default

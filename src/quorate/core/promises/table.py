@@ -55,8 +55,8 @@ class PromiseTable(msgspec.Struct, kw_only=True):
 
     @property
     def binds_release(self) -> bool:
-        """Whether a software release without promises must not run on this node, because it would not keep the promise
-        that the node owes.
+        """Whether an older quorate version without promises must not run on this node, because it would not keep the
+        promise that the node owes.
         """
         return self.is_stated and self.owed.off_ms > 0
 

@@ -1,11 +1,11 @@
-"""The conditions for failover: how an absent node comes to be known as stopped. Each way is a fencing *method*.
+"""The conditions for failover: how an absent node comes to be known as stopped.
 
 This module decides whether the resources that an absent node may have run are certain to be stopped. It does not decide
-which partition may act (quorum), how a condition is brought about (fencing), or what is started afterwards (scheduler).
+which partition may act (quorum), how a node is stopped (fencing), or what is started afterwards (scheduler).
 
-An absent node is known to be stopped (*settled*) by exactly one method. Anything else, and silence in particular, means
-"unknown", and unknown never counts as "stopped". Where an arbiter (an external tie-breaker) settles a node, that counts
-as a method too.
+An absent node is known to be stopped by exactly one kind of evidence (`Method`). A decision of an arbiter (an external
+tie-breaker) can be such evidence too. Anything else, and silence in particular, means "unknown", and unknown never
+counts as "stopped".
 
 The manager is a node's main cluster process.
 """
@@ -41,7 +41,7 @@ _METHODS = {Presence.DOWN: Method.POWER, Presence.LEFT: Method.CLEAN, Presence.L
 
 
 def settled_by(presence: Presence) -> Method | None:
-    """Return the method by which a node with this status is certain to run no resources, or None while that is unknown."""
+    """Return the evidence that a node with this status runs no resources, or None if it is not known to be stopped."""
     return _METHODS.get(presence)
 
 

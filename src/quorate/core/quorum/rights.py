@@ -1,30 +1,30 @@
 """Computes a partition's four permissions (`Rights`) as a pure function of the known facts.
 
 The permissions are to *keep* running services, to *fence*, to *write* the configuration, and to *take over* the
-services of other nodes.
+services of other nodes. An arbiter is an external tie-breaker that grants its votes to one partition, or vetoes a
+partition. The engine is the membership layer (quorate's own or Corosync), and a view is one membership that it reports.
+"Policy" means no-quorum-policy.
 
-Terms:
-- arbiter: an external tie-breaker that grants its votes to one partition, or vetoes a partition.
-- graced node: a node that is up, but whose manager (main cluster process) is absent and still within its grace period.
-- engine: the membership layer (quorate's own or Corosync). A view is one membership that it reports.
-- epoch: the number under which a view writes to the replicated log.
-- policy: the value of no-quorum-policy.
-
-The rules are:
-
-* Quorum needs more than half of the expected votes. The votes of members count, including graced nodes (their absence
-moves nothing), and so do those of arbiters whose grant this partition holds. With `two_node`, one vote of two is
-enough. With `tie_breakers`, exactly half of the votes is enough if the first tie-breaker is a member.
+Quorum:
+* It needs more than half of the expected votes. With `two_node`, one vote of two is enough. With `tie_breakers`,
+exactly half is enough if the first tie-breaker is a member.
+* The votes of members count, and so do those of arbiters whose grant this partition holds. A node whose manager (main
+cluster process) is absent still counts during its grace period, because nothing fails over from it then.
 * With `wait_for_all`, quorum gives no permission until an arbiter has granted its votes, or until one member has, since
-it started, been in a view with every configured node. A node that has just started alone while a change of engine is
-unfinished must first have searched for peers on both engines (`manager/settings/switching`).
-* *keep* needs quorum, or a policy that lets the partition continue (ignore, freeze). It also holds for a short time
-after the loss of a member, while an arbiter may still answer, and while this node is the last to change its engine. The
-policy demote keeps resources that are not promoted; stop and suicide keep nothing.
+it started, been in a view with every configured node.
+* A node that starts alone during an unfinished change of engine must first search for peers on both engines
+(`manager/settings/switching`).
+
+Permissions:
+* *keep* needs quorum, or the policy ignore or freeze. It also holds for a short time after the loss of a member, while
+an arbiter may still answer, and while this node is the last to change its engine. The policy demote keeps resources
+that are not promoted; stop and suicide keep nothing.
 * *fence* needs quorum, or the policy ignore if no arbiter has votes.
-* *write* needs quorum, and the partition's epoch must be durable where the log requires that (as reported by
-replication).
+* *write* needs quorum, and the replicated log must report that it is writable. For that, the view's epoch (its number
+in the log) must be durable where the log requires it.
 * *take over* needs the same as *fence*, and every absent node must be known to be stopped (`conditions`).
+
+Exceptions:
 * A veto by an arbiter removes quorum and all four permissions while any absent node is not known to be stopped.
 Otherwise it is only reported. A vetoing arbiter that has not answered yet removes all permissions except *keep*.
 * If no settings have been agreed and the nodes' files differ in who votes (`file_comparison`), only *keep* remains:

@@ -59,7 +59,7 @@ def longest_stop_ms(cib: Cib) -> int:
 def stop_limit_ms(cib: Cib) -> int:
     """Return the longest timeout that is configured for a stop or a demotion, and at least the default.
 
-    Earlier software releases, whose nodes do not promise a self-fencing deadline, give a node this time for all of its
+    Older quorate versions, whose nodes do not promise a self-fencing deadline, give a node this time for all of its
     stops.
     """
     longest_ms = 0

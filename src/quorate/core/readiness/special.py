@@ -88,7 +88,8 @@ def _check_paths(pair: ComparedService) -> Problems:
             continue
         missing_paths.append(fact.name)
         yield "error", say("drill.no-path", path=fact.name, by=_format_named_by(fact), reference=pair.reference)
-    # the service keeps running on the reference, but would not start there again
+    # Files under /etc that only this node has. The service still runs on the reference node, but would not start there
+    # again.
     for fact in pair.node_facts("path"):
         reference_fact = pair.facts_on_reference.get(("path", fact.name))
         if (
@@ -274,9 +275,11 @@ def _check_certificates(pair: ComparedService) -> Problems:
             yield "error", say("drill.certificate-ended", path=fact.name, day=_format_day(fact.value))
         elif parse_digits(fact.value) <= pair.now + EXPIRY_WARNING_SECONDS:
             yield "warning", say("drill.certificate-ends", path=fact.name, day=_format_day(fact.value))
+    # a "certificate-from" fact is the start of a certificate's validity
     for fact in pair.node_facts("certificate-from"):
         if fact.value.isdecimal() and parse_digits(fact.value) > pair.now:
             yield "error", say("drill.certificate-early", path=fact.name, day=_format_day(fact.value))
+    # a "certificate-for" fact lists the names for which a certificate is valid
     for fact in pair.reference_facts("certificate-for"):
         node_names = pair.facts.get(("certificate-for", fact.name), fact).value.split()
         if missing_names := tuple(
@@ -294,7 +297,7 @@ def _check_common_defects(pair: ComparedService) -> Problems:
     """Report defects of a node even if the reference has them too, because the most common defects affect both."""
     for fact in pair.node_facts("in-fstab"):
         yield "error", say("drill.in-fstab", name=fact.name)
-    for fact in pair.node_facts("account-ended"):
+    for fact in pair.node_facts("account-ended"):  # the account has expired
         yield "error", say("drill.account-ended", name=fact.name)
     for fact in pair.node_facts("at-boot"):  # the service is enabled at boot
         yield "warning", say("drill.at-boot", name=fact.name)

@@ -194,8 +194,7 @@ def _masked_cib(cib: Cib, masker: _Masker) -> Cib:
 def mask_recording(
     start: bytes, recorded: Sequence[RecordedEvent], masks: Masks
 ) -> tuple[bytes, list[RecordedEvent]] | None:
-    """Return the checkpoint `start` and the events without secrets, or None if they contain none and can stay as they
-    are.
+    """Return the checkpoint and the events without secrets, or None if they contain none and can stay as they are.
 
     Raises Unmaskable, CheckpointError, MomentError.
     """

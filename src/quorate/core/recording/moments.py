@@ -33,8 +33,8 @@ class RecordedEvent(msgspec.Struct, frozen=True, array_like=True):
 
 
 class MomentError(SaidError):
-    """Raised if a recorded event (also called a moment) is damaged or comes from another release. The text is a clause
-    that completes the caller's message.
+    """Raised if a recorded event is damaged or comes from another release. The text is a clause that completes the
+    caller's message.
     """
 
 

@@ -47,8 +47,8 @@ RESUBMIT_TIMER = f"{TIMER}again"  # Used with a trailing space, so that it canno
 RECONNECT_GRACE_NS = 10 * SECOND
 RETRY_NS = SECOND  # The interval between two connection attempts.
 RESUBMIT_NS = 200 * MILLISECOND  # The delay before entries that the log had no room for are submitted again.
-# The limit on one remote node's results that are not yet in the log. It exceeds the number of its services, and the
-# node sends them again in the next session.
+# The limit on one remote node's results that are not yet in the log. It is higher than the number of services on a
+# node. Results beyond it are not lost: the node sends them again in the next session.
 RESULTS_MAX = 1_000
 MARGIN_MS = 500  # An action returns its result this long before its timeout.
 _NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3  # OCF exit codes
@@ -187,6 +187,7 @@ class RemoteHosts(ManagerPart):
                 self._on_committed(event.entry, now)
             case ev.Applied():
                 if isinstance(event.entry, entries.ActionResult):
+                    # `mine`: this node submitted the entry
                     self._on_result_applied(event.entry, mine=event.mine)
             case ev.EntryLost():
                 self._on_entry_lost(event, now)

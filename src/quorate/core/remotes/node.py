@@ -72,7 +72,8 @@ class RemoteNode:
         self.host = ""  # The session's host, or "" without a session.
         self.is_leaving = False
         self._executor = Executor(name, lambda resource: STOP_MS, predict_recovery=read_recovery, is_remote=True)
-        self._token = 0  # The highest token (log epoch of the host) of any session.
+        # The highest log epoch (`token` in messages) that the host of any session has sent.
+        self._token = 0
         # Results not known to be in the log, by transition key.
         self._unacknowledged: dict[str, entries.ActionResult] = {}
         # Unacknowledged results whose `event` field is set, keyed by the same result without that field. A host of an

@@ -1,11 +1,12 @@
 """Polls offline remote nodes, so that they are reconnected as soon as they answer.
 
-A remote node that its administrator stopped or rebooted has requested a shutdown, and the scheduler does not connect it
-while its `shutdown` attribute is set. For other nodes, the start of the connection resource has failed, and like any
-other service it is not started there again until somebody clears the failure. That makes sense for a service, where a
-person has to find the cause, but a remote node may simply be back after an hour. So cluster nodes periodically try to
-connect to it (a "call"). When it answers, they delete the attribute and clear the failures, as `crm resource cleanup`
-does, and the scheduler starts the connection.
+The scheduler does not reconnect a remote node in two cases. If an administrator stopped or rebooted it, its `shutdown`
+attribute is still set. If the start of its connection resource has failed, the start is not tried there again until
+somebody clears the failure, as for any other service. But a remote node may simply be back after an hour, with nothing
+for a person to investigate.
+
+So cluster nodes periodically try to connect to it (a "call"). When it answers, they delete the attribute and clear the
+failures, as `crm resource cleanup` does, and the scheduler starts the connection.
 
 This module decides which remote nodes are polled, and how often. A node that answers but still cannot be connected is
 tried with exponential backoff. Guest nodes are not polled: if their connection fails, the cluster restarts their

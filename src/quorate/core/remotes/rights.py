@@ -1,24 +1,22 @@
 """Authorizes the requests of remote and guest nodes (docs/remote.md).
 
 Such a node may change its own attributes, report its own results, and make the requests that resource agents need
-there.
+there. If its connection has the meta attribute `remote-trusted`, it may make every request in `OPEN`, and its root is
+equal to root on a member.
 
 The cluster member that holds the connection decides. It identifies the remote node by the key with which the connection
 was opened. A user name that the remote node supplies cannot widen the node's rights, because root on that machine can
 claim to be any user. A change is tried on a copy of the CIB before it is logged, and is accepted or refused as a whole.
-If the connection has the meta attribute `remote-trusted`, the machine may make every request in `OPEN`, and its root is
-equal to root on a member.
 
 Agents also write attributes of other nodes: galera chooses the bootstrap node, and pgsql marks nodes with stale data.
 So if a remote node runs a service, it may write that service's attributes on any node. Their names begin with the
 service's name, as is the convention in resource-agents.
 
-A permitted request has no side effects on other nodes (`confine_request`): its request ids have their own namespace,
+A permitted request has no side effects on other nodes (`confine_request`). Its request ids have their own namespace,
 and neither its delays nor `--private` apply to the attributes of other nodes.
 
-A remote node's statements about itself are trusted only within limits. It cannot turn itself into another kind of node,
-and it never receives what it does not need: the parameters of fence devices, and the secrets of services that the
-cluster has never probed there.
+A remote node cannot declare itself another kind of node. It never receives the parameters of fence devices, nor the
+secrets of services that the cluster has never probed there.
 """
 
 from __future__ import annotations
@@ -426,11 +424,13 @@ def is_result_acceptable(
 ) -> bool:
     """Return whether a remote node may report this result.
 
-    It may not answer an action that was assigned to another node, or a service that runs there could be taken for
-    stopped. It may only report on resources that the cluster has probed on this node, because the cluster sends a stray
-    service's parameters and secrets in order to stop it.
+    It may not answer an action that was assigned to another node. Otherwise a service that runs on that node could be
+    taken for stopped.
 
-    `pending` holds the actions without a result, by transition key.
+    It may only report on resources that the cluster has probed on this node. Otherwise it could claim to run any
+    service, and the cluster would send it that service's parameters and secrets in order to stop it.
+
+    `pending_actions` holds the actions without a result, by transition key.
     """
     if result.agent_class == "stonith" or is_connection(result) or not _is_within_limits(result):
         # The result of a connection resource would claim that another remote node has joined or left.

@@ -5,21 +5,20 @@ each entry, including refusals. It does not decide when an entry is committed (`
 it (controller, executor, fencing).
 
 Nothing here may raise an exception for bad content in an entry. A refusal is an outcome like any other, because every
-member must reach the same one.
+member must reach the same one. The outcome of a client's request is stored (as its *fate*), so that a repeated request
+gets the same answer.
 
 Terms:
-- fate: the stored outcome of a client's request, so that a repeated request gets the same answer.
 - view: an agreed membership.
 - lineage: a stretch of the log, comparable to a Raft term.
 - manager: a node's main cluster process.
-- presence: a node's status, such as online or lost. `GRACED` means that only its manager is gone, `LAPSED` that it is
-  presumed off, and `HOLDING` that it left with resources still running.
+- presence: a node's status, such as online or lost.
 - arbiter: an external tie-breaker. Its vote is called a grant.
 - promise: a node's guarantee to self-fence within a set time.
 - owed notices: clone notifications that have not been delivered yet (`notices`).
 
-The rules of the log have version numbers, which are constants in `entries`. A test such as
-`rules.version >= entries.PROMISES` enables a newer behaviour only if the software of all members supports it.
+The rules of the log have version numbers, which are constants in `entries`. Comparing `rules.version` with such a
+constant enables a newer behaviour only if the software of all members supports it.
 """
 
 from __future__ import annotations
@@ -395,8 +394,8 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
     update_migration_marks(state.cib, entry)
-    # A repeated result must not count twice. Nor does a failure with `marks` count: it ends as soon as the agent
-    # answers.
+    # A repeated result must not count twice. A failure with `marks` (the resource was never seen running on the node)
+    # does not count either, because it ends as soon as the agent answers.
     if changed and not is_known and not marks:
         status.count_failure(state.cib, entry)
     if is_connect_result(entry):

@@ -34,7 +34,7 @@ class Slot(msgspec.Struct):
     index: int  # its position in the view's log
     entry: entries.Entry
     mine: bool = False  # this node submitted it
-    config: bool = False  # it changed the configuration, so it must reach the disks
+    config: bool = False  # such an entry must reach the disks
     forced: bool = False  # the operator forced the change
 
 
@@ -42,8 +42,8 @@ class Commits:
     """Counts how far the entries of a view are applied, acknowledged and committed. Indexes start at 1 in each view."""
 
     def __init__(self) -> None:
-        self.index = 0  # the last applied entry
-        self.committed = 0  # the last committed entry
+        self.index = 0
+        self.committed = 0
         self._slots: dict[int, Slot] = {}
         self.received: dict[str, int] = {}  # by member: the last entry that it acknowledged as received
         self.durable: dict[str, int] = {}  # by member: the last entry that it acknowledged as on disk
@@ -93,13 +93,13 @@ ACK_TIMER = "replication-ack"
 class Acknowledgements:
     """Decides when this member sends an acknowledgement.
 
-    Only one is in flight at a time, and a configuration change is acknowledged once, when it is on disk (or when the
-    disk is late). So a higher load leads to fewer acknowledgements, not more.
+    Only one is in flight at a time, and it covers all earlier entries. A configuration change is acknowledged once:
+    when it is on disk, or when the disk write is overdue. So a higher load leads to fewer acknowledgements, not more.
     """
 
     def __init__(self) -> None:
         self._sent = (0, 0)  # the (received, durable) indexes of the last acknowledgement
-        self._is_in_flight = False  # an acknowledgement is in flight
+        self._is_in_flight = False
         self._is_wanted = False
         self._is_urgent = False  # the next one need not wait for the disk
 
@@ -117,7 +117,7 @@ class Acknowledgements:
         if self._is_in_flight or not self._is_wanted or (received <= self._sent[0] and durable <= self._sent[1]):
             return False
         if durable <= self._sent[1] and not self._is_urgent:
-            return False  # the disk's answer or the timer leads to another call
+            return False  # this is called again when the disk write completes or the timer fires
         self._is_in_flight = True
         self._is_urgent = False
         self._sent = (received, durable)

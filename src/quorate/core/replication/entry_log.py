@@ -6,14 +6,14 @@ Terms:
 - view: an agreed membership. Each member opens it with a hello message, and the *plan* says whose state all start from.
 - synced: a member is synced once it has the view's starting state on disk.
 - lineage: a stretch of the log, comparable to a Raft term.
-- void: an entry is void if it does not fit the state. Its submitter must derive it again.
+- void: an entry is void if it no longer applies to the current state. Its submitter must compute a new one.
 
 The rules for committing are:
 - A configuration change is committed when members with a majority of the votes have it on disk. Without a majority, it
   is committed when all synced members have it on disk, but only if it was forced or every absent node is known to be
   stopped or to have left.
 - Any other entry that needs acknowledgement (`NEEDS_ACK`) is committed when a majority of the votes, or all synced
-  members, have received it. The partition's permissions then decide what may be done with it.
+  members, have received it. Whether the partition may then act on it is decided in `core/quorum`.
 
 `commits` tracks the progress of the entries, and `saving` decides what is written to disk.
 """
@@ -48,9 +48,7 @@ class EntryLog(Replica):
     """Applies the entries of a view (agreed membership) in order, acknowledges them, and commits them."""
 
     def _on_entry(self, sender: int, entry: entries.Entry, *, mine: bool) -> None:
-        """Apply a delivered entry, or buffer it while this node waits for the snapshot. `mine` says that this node
-        submitted it.
-        """
+        """Apply a delivered entry, or buffer it while this node waits for the snapshot."""
         if self._plan is None:
             if mine:
                 self._out.append(ev.EntryLost(entry=entry, cause="before the view's starting state"))
@@ -75,7 +73,7 @@ class EntryLog(Replica):
         )
         outcome = apply_with_membership(self.state, entry, shared_rules)
         if outcome.void:
-            # a `Noted` entry changes nothing; it only fills the slot
+            # a `Noted` entry changes nothing; it only takes the void entry's index
             self._commits.add(Slot(index, entries.Noted(request="", rc=0, message=in_words(outcome.message))))
             if mine:
                 self._out.append(ev.EntryLost(entry=entry, cause=in_words(outcome.message)))
@@ -116,10 +114,10 @@ class EntryLog(Replica):
         self._commit_ready_entries()
 
     def _note_settings_change(self, index: int) -> None:
-        """Note a change of the cluster-wide settings, which may change the voters from this entry on.
+        """Record a change of the cluster-wide settings, which may change the voters from this entry on.
 
-        `wait_for_all` concerns only the start of a node. A cluster that had quorum, with no absent node in an unknown
-        state, keeps it under its new settings.
+        `wait_for_all` applies only when a node starts, so the new settings must not make a running cluster wait again.
+        If no absent node is in an unknown state, all nodes therefore count as seen, and the cluster keeps its quorum.
         """
         previous_settings, self._agreed = self._agreed, agreed_settings(self.state.cib)
         if self._agreed == previous_settings:

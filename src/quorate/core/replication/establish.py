@@ -1,11 +1,9 @@
 """Computes the starting state of a new view (agreed membership). The result is the same on every member.
 
 Each member begins a view with a hello message that describes its state. From the hellos, `make_plan` chooses the
-source, the member whose state all start from. `establish_view_state` then adapts that state, after the snapshot and
-before the first entry of the view.
-
-This module decides the presence of every node, whose operation history is kept, replaced or erased, and which
-undelivered or unexecuted requests are void (rules of the log 4, 5, 6 and 8, in docs/rules.md).
+source, the member whose state all start from. Once a member has that state, and before it applies the first log entry,
+`establish_view_state` updates the status of every node, keeps, replaces or erases its operation history, and cancels
+obsolete requests (rules of the log 4, 5, 6 and 8, in docs/rules.md).
 
 Terms:
 - manager: a node's main cluster process.
@@ -15,8 +13,8 @@ Terms:
 - epoch: the number of a view in the log. A member *promises* an epoch by recording it on disk. Views with a majority
   get multiples of `MAJORITY_STEP`.
 
-The rules of the log have version numbers. A test such as `plan.rules_version >= entries.PROMISES` enables a newer
-behaviour only if the software of all members supports it.
+A test such as `plan.rules_version >= entries.PROMISES` is a version check: it enables a newer behaviour only if the
+software of all members supports it.
 """
 
 from __future__ import annotations
@@ -65,8 +63,8 @@ def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     The cluster that stays is the one with the most members that were synced, then with the most members, then with the
     highest `source_rank`.
 
-    The very first settings may have been lost before they were committed. A member that has only those is not foreign,
-    and adopts the others' settings.
+    A cluster gets its identity with its first settings, and these may never have been committed. A member that has only
+    such uncommitted first settings is not foreign, and adopts the others' settings.
     """
     hellos_by_cluster: dict[str, list[Hello]] = {}
     for hello in hellos.values():
@@ -92,18 +90,18 @@ def _group_rank(group: Sequence[Hello]) -> tuple[object, ...]:
 
 
 def outdated_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
-    """Return the members that are excluded because their release does not support the configured remote nodes.
+    """Return the members that are excluded because their software is too old for the configured remote nodes.
 
     Such an old member considers the resources on remote nodes stopped, and as DC would start them a second time.
     Excluded members get no state and do not count. There are exceptions:
-    - An old member stays if it has not left since it was admitted. It was then admitted before the first member that
-      supports remote nodes joined, and no remote node is connected as long as it is present (`core/executor`).
-    - An old member stays if no member with remote nodes has a newer state, because those remote nodes may have been
-      removed.
-    - If one old member stays, all old members do. An old member excludes nobody, so the members would otherwise
-      disagree.
+    - An old member stays if it has been in the cluster since before the first member with remote node support joined.
+      No remote node is connected as long as it is present (`core/executor`).
+    - An old member stays if its state is at least as new as that of every member whose configuration has remote nodes.
+      Those remote nodes may have been removed since.
+    - If one old member stays, all old members do. Old software excludes nobody, so the members would otherwise disagree
+      about who is excluded.
 
-    The same applies to a release that supports remote nodes but not those of bundles (`core/scheduler/facts/bundles`).
+    The same applies to software that supports remote nodes but not those of bundles (`core/scheduler/facts/bundles`).
     """
     # A member sends `admits` only if its configuration has remote nodes. It lists the boot ids of the nodes that this
     # member knows as members or as lost.
@@ -142,8 +140,8 @@ class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
 def source_rank(hello: Hello) -> tuple[object, ...]:
     """Return the sort key for choosing the source. The member with the highest key provides the configuration.
 
-    The log position, whose first part is the lineage (the last epoch in which the configuration could be changed),
-    comes before the CIB version, so that a minority's higher CIB epoch does not win.
+    The log position is compared first. It begins with the last epoch in which the configuration could be changed, so a
+    minority does not win merely by having a higher CIB version.
 
     Equal positions mean equal configurations. A member that held the state of its last view then wins, because it also
     knows the status, which a member that started from its disk does not. The remaining criteria are the later CIB
@@ -285,8 +283,8 @@ def establish_view_state(
 def _mark_absent_lost_again(state: ReplicatedState, members: Collection[str], awaited: Collection[str]) -> None:
     """Treat the absent nodes that were known to be stopped as lost again.
 
-    The joining nodes may come from a partition that held the vote of an arbiter (external tie-breaker) together with
-    those nodes.
+    Those nodes may have been active in the meantime: the joining nodes may have formed a partition with them, and held
+    the vote of an arbiter (external tie-breaker). `awaited` names the nodes that were added but have never joined.
     """
     for name, record in sorted(state.nodes.items()):
         if record.id and name not in members and name not in awaited and settled_by(record.presence) is not None:
@@ -296,12 +294,12 @@ def _mark_absent_lost_again(state: ReplicatedState, members: Collection[str], aw
 def stop_if_fenced(
     state: ReplicatedState, node: str, boot_id: str, hellos: Mapping[str, Hello], source: str
 ) -> list[fx.Report | fx.StopNode]:
-    """Return the effects that take this node down if its current boot was declared off while it was absent, or else
+    """Return the effects that take this node down if the cluster declared it fenced during its current boot, or else
     nothing.
 
-    The other nodes rely on that declaration. Call this before `establish_view_state`.
+    The other nodes rely on this node being off. Call this before `establish_view_state`.
 
-    `state` is the source's state. If this node is the source, that state does not show the declaration, but the other
+    `state` is the source's state. If this node is the source, that state does not show the fencing, but the other
     members' hellos do. If two nodes each consider the other off, the source stays, so that one survives.
     """
     record = state.nodes.get(node)
@@ -349,14 +347,15 @@ def _admit_member(
     has_rebooted = record.boot_id not in ("", hello.boot_id)
     has_restarted = record.incarnation not in (0, hello.incarnation)
     has_own_history = not has_restarted and hello.node in plan.own_history
-    # "followed" means that the log has every action on this node since its boot (see `unseen`)
+    # "followed" means that the log has recorded every action on this node since its boot (see the module `unseen`)
     is_followed = plan.rules_version >= entries.UNSEEN_FAILURES and is_still_followed(
         state.cib, record, hello, has_own_history=has_own_history
     )
     if has_rebooted:
         on_node_lost(state.live_instances, state.owed_notices, hello.node)
     if has_rebooted or has_restarted or hello.node in plan.unknown_history:
-        # the status shows what it ran when it left the cluster, in this boot
+        # such a status comes from the member's disk, and shows what it was running when it left the cluster in this
+        # boot
         is_from_disk = hello.status is not None and not hello.synced
         if is_from_disk and hello.status is not None:
             status.replace_node_state(state.cib, hello.status)
@@ -380,8 +379,8 @@ def _admit_member(
         if plan.rules_version >= entries.TRUE_HISTORIES:
             reprobe_remotes_of(state, hello.node)  # its history shows which remote connections it had
         if plan.rules_version >= entries.RETURNS_ALIVE and settled_by(record.presence) is not None:
-            # Its clone instances count as stopped. Probe again, so that those that are found are announced to the other
-            # instances.
+            # The cluster has counted this node's clone instances as stopped. Probe again, so that the other instances
+            # are notified of those that turn out to be running.
             reprobe_node(state, hello.node)
     else:
         drop_requests(state, hello.node, kept_keys=hello.running)
@@ -403,11 +402,11 @@ def _admit_member(
 def _void_obsolete_fencings(
     state: ReplicatedState, hello: Hello, running_keys: Collection[tuple[str, str]], rules_version: int
 ) -> None:
-    """Void the open fencing requests that a member's hello makes obsolete.
+    """Cancel the open fencing requests that a member's hello makes obsolete.
 
-    A new boot id cancels the fencings of that node. A request that its executor is not running is void too. A fencing
-    in `running_keys`, which has (executor, key) pairs, is left to finish, because it is usually the reason why the node
-    has rebooted.
+    A request is obsolete if the member is its target and has rebooted, or if the member should execute it but is not
+    doing so. `running_keys` has an (executor, key) pair for each request that is being executed. Such a fencing is left
+    to finish, because it is usually the reason why the target has rebooted.
     """
     for fence in state.fences.values():
         if not fence.is_open:
@@ -441,11 +440,11 @@ def _mark_rebooted_lost(state: ReplicatedState) -> None:
     """With `no-quorum-policy=ignore`, treat the nodes that fencing has rebooted as lost again. Call this when a member
     is lost.
 
-    With that policy the lost member keeps its services without quorum, and so does any node that has joined it since. A
-    rebooted node may be up again in that partition, so it is lost together with the member.
+    With that policy the lost member keeps its services without quorum, and so does any node that joins it. A rebooted
+    node may have come up and joined it, so it is lost together with the member.
 
-    The members have no common clock here, so the policy counts wherever it is configured, whatever dates its rule
-    names.
+    The members have no common clock here to evaluate date rules, so any configured `ignore` counts, whatever its rule
+    says.
     """
     if all(text.strip().lower() != "ignore" for text in option_texts(state.cib, "no-quorum-policy")):
         return

@@ -3,15 +3,15 @@
 - The cluster-wide settings (`core/quorum/agreement`).
 - The set of voters (`core/quorum/last_man`).
 - The state of a rolling update (`core/update`).
-- The option `two-nodes-without-defence=refused` (`core/manager/safety`). It is an ordinary option, and the operator can
-  set it to `accepted`, but a replacement that does not mention it leaves it in place.
+- The option `two-nodes-without-defence=refused`, which rejects a two-node cluster without split-brain protection
+  (`core/manager/safety`). The operator can set it to `accepted`, but a replacement that does not mention it leaves it
+  in place.
 - The status section and the quorum flag. They reflect what the cluster knows now, and a document that is loaded as a
   whole has at best an old copy.
 
 The first three are the cluster's internal property sets. They are stored in the CIB so that they are in the log, on
-every disk and in every snapshot, but clients that read or change the configuration do not see them
-(`hide_internal_sets`). Only the cluster changes them, under the client name `CLIENT`, and it changes the settings only
-by a step that follows from the current ones.
+every disk and in every snapshot, but clients do not see them (`hide_internal_sets`). Only the cluster itself changes
+them.
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ def hide_internal_sets(cib: Cib) -> Iterator[None]:
             with without_private(cib):
                 yield
         finally:
-            options = _crm_config(cib)  # `options` is the `crm_config` section
+            options = _crm_config(cib)
             _remove_sets(cib, [element for element in options if element.get("id") in INTERNAL_SETS])
             for index, element in internal_sets:  # at the same index: replicas must be identical byte for byte
                 options.insert(index, element)
@@ -163,15 +163,16 @@ def _apply_internal_change(cib: Cib, operation: Operation) -> CibResult:
 
 
 def is_valid_update_step(cib: Cib, operation: Operation) -> bool:
-    """Return False if the operation is a step of a rolling update that was derived from an outdated state of that
+    """Return False if the operation is a step of a rolling update that was computed from an outdated state of that
     update. Return True for anything else.
 
-    Two steps from the same state must not both take effect.
+    This keeps two steps that were computed from the same state from both taking effect.
     """
     try:
         proposed = update_marks.proposed_updates(operation.xml)
     except msgspec.MsgspecError:
-        # a later release wrote it; members with that release take no step while this member is present
+        # A newer software version wrote it. Members with that version take no update step while this older member is
+        # present.
         return True
     current = update_marks.updates_in(cib) if proposed is not None else None
     return proposed is None or current is None or proposed.serial == current.serial + 1

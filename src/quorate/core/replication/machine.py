@@ -1,18 +1,13 @@
 """One node's replica of the log: it synchronizes the state at the start of each view, and handles the engine's
 messages.
 
-Terms:
-- engine: the membership and messaging process. A view is one agreed membership that it reports.
-- manager: the node's main cluster process, which contains this replica. The driver executes its effects.
-- source: the member whose state all adopt at the start of a view.
-- epoch: the number of a view in the log. A node *promises* an epoch by writing it to disk.
-- dirty: the configuration has changes that were never committed.
-- fork: a saved copy of a configuration whose changes the cluster did not adopt.
-- outcast: a node whose state belongs to another cluster.
-- holder: a node that left the cluster with services still running.
+The replica is part of the manager, the node's main cluster process. It does no I/O itself, and returns effects for a
+driver to execute. The engine is the membership and messaging process, and a view is one agreed membership that it
+reports. Each view has a number, the epoch, which a node *promises* by writing it to disk.
 
 Each view goes through these phases:
-- HELLO: every member sends a hello message that describes its state.
+- HELLO: every member sends a hello message that describes its state. One member is chosen as the *source*, whose state
+  all adopt.
 - STATE: this node waits for a snapshot from the source, if it needs one.
 - SAVING: the starting state and the promised epoch are written to disk.
 - SYNCED: this node holds the view's state.
@@ -20,10 +15,9 @@ Each view goes through these phases:
 Only entries that are delivered after the last hello count. A member that waits for the snapshot keeps them in a bounded
 buffer.
 
-This module decides when this node is synced, and when a view continues without a member. `establish.py` decides whose
-state is adopted, `apply.py` what an entry does, and `core/quorum` the partition's permissions. `entry_log.py` applies
-and commits entries, `replica.py` decides whether the configuration may change and which node is DC, `outbox.py` queues
-what is to be sent, and `saving.py` writes to disk.
+This module decides when this node is synced, and when a view continues without a member. See also `establish.py` (whose
+state is adopted), `apply.py` (what an entry does), `entry_log.py` (commits), `replica.py` (write permission and the
+DC), `outbox.py` (the send queue), `saving.py` (disk writes) and `core/quorum` (the partition's permissions).
 
 Source: the project's rules of the log 1 to 6 (docs/rules.md).
 """
@@ -71,8 +65,11 @@ class Replication(EntryLog):
     """
 
     def restore(self, *, dirty: bool, forked: str) -> None:
-        """Restore what the disk records besides the configuration: whether it is uncommitted or forked, and which nodes
-        left with running services.
+        """Restore what the disk records besides the configuration, including the holders: the nodes that left the
+        cluster with services still running.
+
+        `dirty` says that the configuration has changes that were never committed. `forked` names the fork, if any: a
+        saved copy of a configuration whose changes the cluster did not adopt.
         """
         for name, boot_id in self._saving.restore(dirty=dirty, forked=forked).items():
             record = self.state.record(name)
@@ -107,7 +104,7 @@ class Replication(EntryLog):
 
     def handle_saved(self, event: ev.Saved) -> list[Output]:
         """Handle the result of a disk write. If it has failed, leave the view and exit."""
-        was_record = self._saving.disk.end(event.key)  # whether the write was a journal record of this view
+        was_record = self._saving.disk.end(event.key)
         if event.error:
             self._out.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
             self._leave_and_rejoin("the state cannot be stored: " + event.error)
@@ -129,7 +126,8 @@ class Replication(EntryLog):
         if name == FLOW_TIMER:
             self._send_waiting()
         if name == ACK_TIMER:
-            if self._saving.disk.has_records:  # after a fast disk write, later acknowledgements need not hurry
+            # only if a journal write is still pending; otherwise later acknowledgements can wait for the disk as usual
+            if self._saving.disk.has_records:
                 self._acks.skip_disk_wait()
             self._acknowledge()
             if self._saving.disk.has_records:
@@ -360,15 +358,17 @@ class Replication(EntryLog):
             self._start_from(self.state)
 
     def _agree_on_marks(self, plan: SyncPlan) -> None:
-        """Convert the status marks of never-seen resources (see `unseen`) to a form that all members treat alike."""
+        """Convert the status marks that say on which nodes a resource has never been seen (module `unseen`) to a form
+        that all members interpret alike.
+        """
         agree_on_marks(self.state.cib, plan.rules_version, self._hellos.values(), plan.needs_snapshot)
 
     def _exclude_unfit_members(self) -> bool:
-        """Exclude the members with another cluster's state or an outdated release. Return whether this node itself is
+        """Exclude the members with another cluster's state or outdated software. Return whether this node itself is
         excluded.
 
-        This node is excluded if its state belongs to another cluster than that of the other members. If it is alone,
-        what it found when it last saw them applies.
+        This node is excluded (an "outcast") if its state belongs to another cluster than that of the other members. An
+        outcast that is alone in the view remains an outcast.
         """
         assert self.view is not None
         self.foreign_members = {name: self._hellos[name] for name in foreign_members(self._hellos)}

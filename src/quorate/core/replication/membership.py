@@ -26,9 +26,11 @@ from .state import ReplicatedState
 def settings_step_refusal(state: ReplicatedState, step: Agreed) -> Said:
     """Return why the state of the nodes forbids this step of a settings change, or "" if it is allowed.
 
-    A step that only records the first arrival of an added node is always allowed, because it changes nothing for an
-    absent node. The new node may get its vote at once, and the former settings keep counting until the absent node is
-    known to be stopped.
+    `step` has the proposed settings. During a change, its field `former` has the previous settings, which still count.
+
+    A step that only records that an added node has joined for the first time is always allowed, because it changes
+    nothing for an absent node. The new node may get its vote at once, and the former settings keep counting until the
+    absent node is known to be stopped.
     """
     current_settings = agreed_settings(state.cib)
     if current_settings is None or is_arrival(step):
@@ -61,7 +63,7 @@ def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: R
     """
     if not isinstance(entry, entries.Change):
         return apply_entry(state, entry, rules)
-    # the view may commit changes, and the request has no recorded outcome (fate) yet
+    # `lineage_reached`: this view may commit changes. `fates`: the recorded outcomes of earlier requests.
     if rules.lineage_reached and entry.request not in state.fates and (refusal := _refusal(state, entry)):
         state.remember_fate(entry.request, UNSAFE, refusal)
         return Applied(rc=UNSAFE, message=refusal)

@@ -7,12 +7,12 @@ new transition, the next transition knows nothing of them. So the replicated sta
 last operation, with the instances that have not been notified of it. Every replica derives this from the same requests
 and results.
 
-An instance that starts meanwhile is owed the notification too. Its start was planned while the others still had their
-former roles, so it would not know which promoted instance to follow (replicate from).
+An instance that starts while a notice is open is owed the notification too. Its start was planned while the others
+still had their former roles, so it would not know which promoted instance to replicate from.
 
-When two partitions have each promoted an instance and then merge, one instance is demoted, and no transition says that
-the other stays promoted. The instances that followed the demoted one are then owed a promote notification about the
-other.
+When two partitions have each promoted an instance and then merge, one instance is demoted. The other stays promoted
+without any operation, so nothing would announce it. The instances that replicated from the demoted one are therefore
+owed a promote notification about the other.
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ OwedNotices = MutableMapping[Instance, Notice]
 
 
 def on_action_requested(owed: OwedNotices, request: ActionRequest) -> None:
-    """Record the request for an operation. An instance that starts is owed the role changes that its transition did not
-    know of.
+    """Record the request for an operation. If it starts an instance, that instance is owed a notification of each
+    promotion or demotion that its start request does not reflect.
     """
     meta = request.meta
     if request.operation != "start" or meta.get("notify") != "true":
@@ -225,8 +225,8 @@ def update_live_instances(
 ) -> None:
     """Update the live instances from a finished operation, and add the notifications for what a probe has discovered.
 
-    `notifies_found_instances` says that all members know the rule for instances that a probe finds
-    (`_on_instance_found`).
+    `notifies_found_instances` is true if the software of all members supports notifications about a previously unknown
+    instance that a probe finds.
     """
     instance, operation, rc = (request.node, request.resource), request.operation, result.rc
     if request.interval_ms or result.status != COMPLETE or operation not in _STATE_OPERATIONS:

@@ -30,7 +30,7 @@ class Outbox:
 
     def __init__(self, outputs: list[Output]) -> None:
         self._outputs = outputs  # the replica's list of outputs, to which effects are appended
-        self._envelopes = Envelopes()  # splits and reassembles the messages
+        self._envelopes = Envelopes()
         self.waiting: list[entries.Entry] = []
         # How many bytes the engine could still accept at its last report. 0 means try again later, and None means no
         # report yet.

@@ -58,7 +58,8 @@ def distrusted_devices_for(state: ReplicatedState, target: str) -> dict[str, str
     """Return the devices whose success report is not enough for `target`, each with the node that it falsely reported
     as off.
 
-    The result is empty if the target is online: a member sees the report about itself and would contradict it.
+    The result is empty if the target is online. An online target receives the report of its own fencing, and would
+    refute a false one.
     """
     return {} if state.presence(target) is Presence.ONLINE else refuted_devices(state)
 

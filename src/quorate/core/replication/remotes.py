@@ -1,9 +1,9 @@
-"""Tracks remote and guest nodes in the replicated state: the boot id of each, and that nothing from an earlier boot
-still runs.
+"""Tracks the boots of remote and guest nodes in the replicated state.
 
-When a connection resource comes up, it reports the boot id of its node (`ActionResult.output`). If the boot id is
-unchanged, everything that ran there may still run: the resources are probed again, and the node keeps its attributes.
-No probe is needed after a live migration of the connection.
+When a connection resource comes up, it reports the boot id of its node (`ActionResult.output`). If the boot id is new,
+nothing from before still runs there, and the node's status is erased. If it is unchanged, everything that ran there may
+still run: the resources are probed again, and the node keeps its attributes. No probe is needed after a live migration
+of the connection.
 
 A cluster node that was cut off from the others may have started and stopped resources on the remote nodes that it was
 connected to. When it rejoins, those nodes are probed again too.

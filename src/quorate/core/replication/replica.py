@@ -1,17 +1,13 @@
 """The base class of a node's replica of the cluster state: what it holds, which members are in sync, and what it sends.
 
-This module decides whether the view may change the configuration, which node is DC, and when this node must leave the
-group and resynchronize.
+The replica is part of the manager, the node's main cluster process. This module decides whether the configuration may
+change, which node is DC, and when this node must leave the group and resynchronize.
 
-Terms:
-- view: an agreed membership. Each member opens a view with a *hello* message.
-- epoch: the number of a view.
-- lineage: the epoch of a view that may change the configuration. When partitions merge, the configuration with the
-  higher lineage wins.
-- electorate: the set of nodes that vote.
-- manager: the node's main cluster process, which contains this replica.
-- dirty: the configuration has changes that were forced or never committed.
-- fork: a configuration that has diverged from the cluster's.
+A *view* is an agreed membership, and its number is its *epoch*. Each member opens a view with a *hello* message.
+
+A configuration's *lineage* is comparable to a Raft term: it is the epoch of the last view that was allowed to change
+the configuration. When partitions merge, the configuration with the higher lineage wins. A configuration that has
+diverged from the cluster's is a *fork*, and one with forced or uncommitted changes is *dirty*.
 """
 
 from __future__ import annotations
@@ -44,7 +40,7 @@ class Phase(enum.Enum):
     """How far this node has come in synchronizing with the current view."""
 
     NO_VIEW = "no-view"
-    HELLO = "hello"  # Collecting the members' hellos.
+    HELLO = "hello"
     STATE = "state"  # Waiting for the snapshot of the view's starting state.
     SAVING = "saving"  # Writing the starting state to disk.
     SYNCED = "synced"
@@ -93,10 +89,11 @@ class Replica:
         self.outdated_hellos: dict[str, Hello] = {}
         # This node has been one of the `foreign_members` since its cluster software was started.
         self.is_outcast = False
-        self.is_serving: Callable[[], bool] = lambda: True  # Returns whether this node is running services.
+        self.is_serving: Callable[[], bool] = lambda: True
         # Returns the resources that may be running on this node.
         self.active_resources: Callable[[], tuple[str, ...]] = lambda: ()
-        self.promises = b""  # This node's table of self-fencing promises, for its hello.
+        # The encoded table of the nodes' promises to self-fence, for this node's hello.
+        self.promises = b""
         # This node has been without quorum for so long that another partition may have had an arbiter's (tie-breaker's)
         # vote. This field and the next are sent in the hello.
         self.may_be_overtaken = False
@@ -106,10 +103,11 @@ class Replica:
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
         self.epoch = 0
-        self.lineage_reached = False  # This view may commit configuration changes.
-        self._lineage_due = False  # The remaining minority may write; the lineage begins with its first change.
-        self.seen_all = False  # This node has seen all nodes since its cluster software was started.
-        self.view_seen_all = False  # Some member of this view has seen all nodes.
+        self.lineage_reached = False
+        # This view is a minority that may write; its lineage begins with its first change.
+        self._lineage_due = False
+        self.seen_all = False  # Since this node's cluster software was started.
+        self.view_seen_all = False
         self.dc: str | None = None
         self.has_state = False  # This manager process has been in sync at least once.
         self._hellos: dict[str, Hello] = {}
@@ -156,9 +154,7 @@ class Replica:
 
     @property
     def writable(self) -> bool:
-        """Whether configuration entries can be committed: this node is in sync, and the view's epoch may be the
-        lineage.
-        """
+        """Whether this node is in sync and its view may commit configuration changes."""
         return self.is_synced and self.lineage_reached
 
     @property
@@ -234,16 +230,17 @@ class Replica:
         return self.is_synced and self.committed == self.index and not self._outbox.waiting
 
     def _maybe_become_writable(self) -> None:
-        """Decide whether this view may change the configuration, and when its lineage begins.
+        """Decide whether this view may change the configuration, and when its epoch becomes the configuration's
+        lineage.
 
-        The epoch of a majority becomes the lineage at once, because a majority overlaps every other majority.
+        With a majority, the lineage begins at once, because a majority overlaps every other majority.
 
         A minority may write if every absent node is known to write no more (fenced, expired or shut down). Its lineage
-        begins only with its first change. The absent nodes may come back without it and change the configuration as a
-        majority, and a minority that merely ran alone must not outrank that.
+        begins only with its first change. The reason is that the absent nodes may come back without it, and change the
+        configuration as a majority. A minority that changed nothing must not win against them at the merge.
 
-        A starting state with uncommitted changes counts as a change. A forced write remains a fork, and is reported as
-        one, until the lineage begins.
+        Uncommitted changes in the starting state count as such a first change. A forced write remains a fork, and is
+        reported as one, until the lineage begins.
         """
         if self.lineage_reached or self.view is None or self._plan is None:
             return
@@ -286,7 +283,7 @@ class Replica:
             self.dc = pick_dc(self._synced, previous_dc)
 
     def _abandon_view(self) -> None:
-        """Reset the state of the current view. Its uncommitted entries are void, and their submitters derive them
+        """Reset the state of the current view. Its uncommitted entries are lost, and their submitters compute them
         again.
         """
         self.changes += 1

@@ -1,19 +1,15 @@
-"""Decides what a replica writes to its disk, tracks the writes in flight, and saves a configuration that loses a merge.
+"""Decides what a replica (this node's copy of the cluster state) writes to disk, and tracks the writes in flight.
 
-Terms:
-- replica: this node's copy of the replicated cluster state.
-- view: an agreed membership. Its number is its *epoch*, and a node *promises* an epoch by writing it to disk.
-- lineage: the epoch of a view that may change the configuration.
-- generation: a full copy of the configuration. The disk holds one, plus a journal of later changes.
-- fork: a configuration that has diverged from the cluster's.
-- marks: the two flags on disk which say that its contents are not the cluster's: `dirty` (uncommitted changes) and the
-  name of a fork.
-- holders: the nodes that left the cluster with resources still running.
+The disk holds:
+- a *generation*, which is a full copy of the configuration, and a journal of later changes;
+- the *promised epoch*: the number of the newest view (agreed membership) that this node has taken part in;
+- the *lineage*: the epoch of the last view that was allowed to change the configuration;
+- two *marks*, which say that the stored configuration is not the cluster's: `dirty` (it has uncommitted changes) and
+  the name of a *fork* (it has diverged);
+- the *holders*: the nodes that left the cluster with resources still running. After a restart of the whole cluster
+  there may be no other record of them.
 
-This module decides:
-* when a change is appended to the journal, and when a new generation is written;
-* when the marks are written;
-* when the disk records the holders. After a restart of the whole cluster there may be no other record of them.
+A configuration that loses when partitions merge is saved separately, as a fork.
 """
 
 from __future__ import annotations
@@ -163,8 +159,8 @@ class DiskSaver:
     def save_on_leave(self, node: str, changes: int, now: int) -> None:
         """Save which unmanaged resources keep running, once the DC has allowed this node to leave.
 
-        If this node is the last to leave, only its own disk knows what still runs here. The other nodes may also leave
-        after it in the same way, and this node may be the first to return, so their resources are saved too.
+        If this node is the last to leave, only its own disk knows what still runs here. The unmanaged resources of the
+        other nodes are saved too, because those nodes may leave later, and this node may be the first to return.
         """
         state = self._state
         cib = state.cib.copy()

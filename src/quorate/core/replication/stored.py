@@ -1,8 +1,9 @@
 """Rebuilds the configuration from disk: the last generation (a full copy) plus the changes in the journal after it.
 
-The status section is discarded, except for nodes that left the cluster with resources still running.
+The status section is discarded, except for the "holders": nodes that left the cluster with resources still running.
 
-This is used by a manager at startup, by tools that read the configuration while no manager runs, and by the history.
+This is used by the manager (the node's main cluster process) at startup, by tools that read the configuration while no
+manager runs, and by the configuration history.
 """
 
 from __future__ import annotations

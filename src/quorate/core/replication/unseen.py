@@ -4,8 +4,9 @@ If the first probe after a boot fails, that is no evidence that the resource run
 of a stop after it, are marked "never seen" so that the scheduler knows.
 
 This is only safe on a *followed* node: one for which the replicated log has every action since its boot. A node becomes
-followed when the first manager of a new boot joins. It stops being followed when something else may have acted on it:
-another partition of a split cluster, or a manager that the log knows nothing about.
+followed when its manager (main cluster process) joins for the first time after a boot. It stops being followed when
+something may have acted on it without the log's knowledge, such as another partition of a split cluster or another
+manager process.
 """
 
 from __future__ import annotations
@@ -61,15 +62,17 @@ def set_followed(cib: Cib, node: str, followed: bool) -> None:
 
 
 def agree_on_marks(cib: Cib, rules_version: int, hellos: Collection[Hello], recipients: Collection[str]) -> None:
-    """Convert the never-seen marks to a form that all members treat alike. This is called when a view (membership)
+    """Convert the never-seen marks to a form that all members interpret alike. This is called when a view (membership)
     begins, before the state is sent.
 
     `hellos` are the members' first messages in the view. `rules_version` is the version of the log's rules that all
     members support. `recipients` are the members that will receive the state.
 
-    Older releases leave the marks as they are. So if a member of such a release keeps its own state, all members leave
-    the marks unchanged. Otherwise they would disagree from then on about what is running. Members with version 7 of the
-    rules obey the marks, but know only one of their two attribute names.
+    Older software does not convert the marks. If a member with such software keeps its own state, no member converts
+    them, because the members would then disagree about what is running.
+
+    A mark has two attribute names, the normal one and the suspended one. Members with version 7 of the rules obey the
+    marks, but know only one of the names.
     """
     # `COUNTED_QUESTIONS` is the version of the rules that counts repeated probes
     older_members = {hello.node: hello.rules for hello in hellos if hello.rules < COUNTED_QUESTIONS}
@@ -90,8 +93,9 @@ def unfollow_all_nodes(cib: Cib) -> None:
 
 
 def suspend_marks(cib: Cib) -> None:
-    """Rename the marks so that only the scheduler obeys them. A never-seen resource then still does not make the
-    scheduler stop a running service.
+    """Rename the marks so that only the scheduler obeys them, for as long as some members do not support them.
+
+    This still keeps the scheduler from stopping a running service because of a never-seen resource.
     """
     _rename_marks(cib, NEVER_SEEN, NEVER_SEEN_SUSPENDED)
 
@@ -199,7 +203,8 @@ def _runs_on(cib: Cib, node: str, resource: str) -> bool:
 def apply_marks(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> None:
     """Put the marks on a resource's history, after the entry was recorded.
 
-    A definite result from the agent removes the doubt instead: the records of the earlier failures are deleted.
+    If the entry is a definite result from the agent, the resource's state is now known. No marks are set then, and the
+    records of the earlier failures are deleted.
     """
     history = status.find_history(cib, entry.node, entry.resource) if marks else None
     if history is None:

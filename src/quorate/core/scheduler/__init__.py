@@ -61,9 +61,10 @@ def schedule(
     from .placement.doubts import tightened_holds
 
     def plan_with_holds(bans: Bans, in_flight: frozenset[OperationKey] = frozenset()) -> Schedule:
-        """Plan repeatedly until no start or promotion conflicts with a node that may still run the service.
+        """Plan repeatedly until no service is started or promoted while another node may still be running it.
 
-        A hold keeps a service from being started or promoted for that reason (`placement/doubts`).
+        Each such conflict adds a "hold" for the next pass, which keeps the service where it is or keeps it stopped
+        (`placement/doubts`).
         """
         holds: Holds = {}
         while True:  # This terminates: holds only get tighter, and each can tighten at most twice.

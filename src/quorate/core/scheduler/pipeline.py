@@ -103,7 +103,7 @@ def run(ws: WorkingSet) -> Schedule:
     apply_node_criteria(ws)
     # "unseen": the resource's agent has only failed on a node since that node booted
     fence_for_unseen_resources(ws)
-    # holds keep a service from starting while its state on another node is in doubt
+    # keep a service from starting while an unseen instance may be running on another node
     apply_holds_and_fence(ws)
     for rsc in ws.resources:
         internal_constraints(ws, rsc)

@@ -11,9 +11,7 @@ A request that needs no write is answered from committed values. A change waits 
 that, its outcome is reported as unknown. A change that has not been sent to the other node yet is refused once that
 node has been absent for `PEER_GRACE_NS`.
 
-Among the requests, `Do` runs a transaction, `Claim` and `Release` acquire and release a claim, `Claims` lists claims,
-and `Grant`, `Renew` and `Revoke` act on a lease. The reasons in `Unavailable` and `Refused` are message codes
-(`model/words/english/store`).
+The reasons in `Unavailable` and `Refused` are message codes (`model/words/english/store`).
 """
 
 from __future__ import annotations
@@ -67,14 +65,14 @@ from .table import leases_of
 REQUEST_TIMEOUT_NS = 3 * SECOND
 # How long changes wait for an absent peer, whose process may just be restarting.
 PEER_GRACE_NS = 500 * MILLISECOND
-PENDING_CHANGES_MAX = 200  # The maximum number of pending changes.
+PENDING_CHANGES_MAX = 200
 CHANGES_PER_SECOND_MAX = 100  # The rate limit for changes.
 
 
 class PendingChange(msgspec.Struct):
     """A change that is not committed yet."""
 
-    client: int  # The number of the client's request, or 0 if no client is waiting.
+    client: int  # 0 if no client is waiting for the change.
     entry: Entry
     requested_at: int = msgspec.field(name="since")
     request: Claim | Release | Revoke | None = msgspec.field(
@@ -111,7 +109,7 @@ class StoreClients:
         self.waiting: deque[PendingChange] = deque()  # Not proposed yet.
         self.proposed: dict[int, PendingChange] = {}  # Proposed but not delivered yet, by proposal number.
         self.logged: dict[int, PendingChange] = {}  # In the log but not committed yet, by log position.
-        # (required commit count, client, request, arrival time)
+        # (required commit count, request number, request, arrival time)
         self._reads: list[tuple[int, int, Read | Claims, int]] = []
         self.uncertain_releases: set[str] = set()  # Claims whose release may be in the other node's log.
         self._tokens, self._filled_at = float(CHANGES_PER_SECOND_MAX), 0  # A token bucket for the rate limit.
@@ -156,6 +154,7 @@ class StoreClients:
 
     def _renew(self, lease_id: int) -> Reply:
         tracked_lease = self._leases.renew(lease_id)
+        # A TTL of -1 reports that the lease no longer exists.
         if tracked_lease is None or tracked_lease.has_ended:
             return Granted(lease_id, -1)
         return Unavailable("lease-ending") if tracked_lease.is_ending else Granted(lease_id, tracked_lease.lease.ttl_ms)

@@ -5,10 +5,10 @@ Terms:
 - guardian: the process that supervises a job that runs under a claim.
 - view: one membership of the store's process group. Each node describes its state in a hello when a view starts.
 
-The disabled store has no values and applies no entries, so it cannot diverge from the other replica. It informs the
-other node that the latter must continue alone, and makes the local guardians stop their jobs. A claim stays with this
-node until its holder releases it, which a guardian does only after the job's last process has exited. The other node
-then deletes the claim. No clock therefore decides when a claim can be granted elsewhere.
+The disabled store has no values and applies no entries, so it cannot diverge from the other replica. It asks the other
+node to continue alone, and makes the local guardians stop their jobs. A guardian releases its claim only after the
+job's last process has exited, and the other node then deletes the claim. Until then this node keeps the claim, so
+granting it elsewhere never depends on a clock.
 """
 
 from __future__ import annotations

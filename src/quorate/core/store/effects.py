@@ -28,8 +28,8 @@ class Save(msgspec.Struct, frozen=True):
 
 
 class Replace(msgspec.Struct, frozen=True):
-    """Write the whole state to new files and switch to them atomically. A write that still hangs can only reach the old
-    files.
+    """Write the whole state to new files and switch to them atomically. If an earlier write still hangs, it can only
+    affect the old files.
     """
 
     number: int

@@ -40,7 +40,7 @@ class NotSaved(msgspec.Struct, frozen=True):
     """A write has failed. Later writes are not saved either, until the next `Replace`."""
 
     number: int
-    why: str = ""  # The error text for the log.
+    why: str = ""  # For the log.
     code: str = "disk"  # The reason, as the code of a `store` message.
 
 

@@ -1,8 +1,8 @@
 """Tracks the TTLs of the store leases that this node granted during its current boot.
 
 No other node renews or ends these leases while this node is up. Time during which this process was stalled does not
-count (one event adds at most `STEP_NS_MAX`), and a new process restarts every TTL. Both can only lengthen a lease,
-which is safe because no other node may take it meanwhile.
+count towards a TTL, and a new process restarts every TTL. Both rules can only lengthen a lease. That is safe, because
+no other node may take the lease meanwhile.
 """
 
 from __future__ import annotations
@@ -27,7 +27,9 @@ class TrackedLease(msgspec.Struct):
 
 
 class Leases:
-    """The tracked leases by ID. `age` is their clock: nanoseconds since this object was created, not counting stalls."""
+    """Tracks the leases by ID. Their TTLs run on `age`: the nanoseconds since this object was created, not counting
+    stalls.
+    """
 
     def __init__(self, now: int) -> None:
         self.age = 0

@@ -57,8 +57,8 @@ class StoreLog:
 
     def _load_image(self, image: Image) -> None:
         self.table = KeyTable(image)
-        # `cluster` is the store's random ID. `accepted` is the replica set generation in which an operator last
-        # accepted a loss of data.
+        # The store's ID is random. The last attribute is the replica set generation in which an operator last accepted
+        # a loss of data.
         self.cluster, self.replica_set, self.accepted = image.cluster, image.replica_set, image.loss_accepted_generation
         self.committed_count, self.digest = image.count, image.digest
         self._tail = deque(image.tail)  # The encoded entries that are not committed yet.

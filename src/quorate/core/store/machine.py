@@ -1,34 +1,24 @@
 """The state machine of the two-node key-value store: `handle(event, now) -> effects`. Both nodes run the same machine.
 
-It decides when a change is committed, when this node continues alone, and how the nodes resynchronize. `replica_set.py`
-has the rule for continuing alone.
+It decides when a change is committed, when this node continues alone, and how the nodes resynchronize.
 
-Terms:
-- replica set: the disks that must have every acknowledged change. Its generation grows each time the set changes.
-- unbroken: a node is unbroken if it has had the complete state and the two-disk replica set on its disk during its
-  current boot. It then knows that the other node has not continued without it. The mark (`UnbrokenMark`) records this
-  in the run directory, so that it survives a restart of the process but not a reboot.
-- view: one membership of the store's process group.
-- hello: the message in which a node describes the state on its disk at the start of a view.
-- source, joiner: when the nodes reconnect, the joiner copies the state of the source. An image is a snapshot of that
-  state.
-- to step aside: to withdraw from the store, so that the other node may continue alone. A node does so when its disk has
-  failed or it is leaving. The peer messages call this `Withdrawal` and `is_withdrawn`.
-- claim: a named lock that at most one node holds. A command can run under a claim.
-- boot: the boot ID of a node, or the period from that boot to the next.
-- manager: the cluster manager on this node, which reports whether the other node has been fenced or has left.
-- reason: a message code, such as "may-be-old". The texts are in `model/words/english/store`.
-
-Rules:
-* With both nodes in the view, a change is committed when both disks have it. A node that is alone accepts no changes
-until the other is known to be powered off; reads and leases keep working.
-* When the nodes reconnect, each sends a hello once its disk writes have completed. The joiner saves the source's state,
-and then both save the two-disk replica set. No change is accepted meanwhile.
+* With both nodes present, a change is committed when both disks have it. The disks that must have every acknowledged
+change are the replica set. Its generation grows each time the set changes.
+* A node that is alone accepts no changes until the other is known to be powered off; reads and leases keep working. The
+cluster manager reports whether the other node has been fenced or has left. `replica_set.py` has the exact rule.
+* A node whose disk has failed, or that is leaving, withdraws from the store, so that the other may continue alone.
+* Each membership of the store's process group is a view. Messages from another view are ignored.
+* When the nodes reconnect, each completes its disk writes and describes its state in a hello. One node (the joiner)
+saves a snapshot (an image) of the state of the other (the source). Both then save the two-disk replica set. No change
+is accepted meanwhile.
+* A node is "unbroken" if it has had the complete state and the two-disk replica set on its disk during its current
+boot. It then knows that the other node has not continued without it. An `UnbrokenMark` in the run directory records
+this; it survives a restart of the process, but not a reboot.
 * After an exception the machine handles no more events, because it may have applied half an entry. `DisabledStore`
 replaces it.
-* Every message carries its view, and messages from another view are ignored.
 
-Invariants: see `simulation/campaigns/store/checks`.
+A claim is a named lock that at most one node holds; a command can run under it. A reason is a message code, such as
+"may-be-old", whose text is in `model/words/english/store`. Invariants: see `simulation/campaigns/store/checks`.
 """
 
 from __future__ import annotations
@@ -105,7 +95,7 @@ class Mode(enum.Enum):
 class Store:
     """The state machine of the store on one node.
 
-    - `other` is the name of the other node, and `disk` the ID of this node's disk.
+    - `disk` is the ID of this node's disk.
     - `image` is the state on disk, and `mark` the `UnbrokenMark` in the run directory.
     - `seed` is a random number below 2**40 that differs for each process.
     - `broken` is the code of a `store` message if the files cannot be read. The node still joins the group, so that the
@@ -127,16 +117,16 @@ class Store:
         self.node, self.other, self.boot, self.disk = node, other, boot, disk
         self.log, self.leases = StoreLog(image), Leases(now)
         self.clients = StoreClients(node, boot, self.log, self.leases, seed)
-        # `reason` explains why nothing can be changed.
+        # The reason explains why nothing can be changed.
         self.mode, self.reason = (Mode.CLOSED if broken else Mode.WAITING), broken
-        self.has_stepped_aside = broken != ""  # This node has stepped aside, so the other may continue alone.
+        self.has_stepped_aside = broken != ""  # If True, the other node may continue alone.
         self.is_released = False  # The other node has confirmed that it continues without this one.
         self.manager_report = ManagerReport()
         is_valid = mark is not None and mark.boot == boot and mark.generation == image.replica_set.generation
         self.is_unbroken = is_valid
         # The other node's boot ID at the last hello.
         self._peer_boot = mark.peer_boot if mark is not None and is_valid else ""
-        # The other node has stepped aside or is off.
+        # The other node has withdrawn or is off.
         self._is_peer_gone = mark is not None and is_valid and mark.is_gone
         self._is_peer_off = mark is not None and is_valid and mark.is_off
         self._boot_reported_off = ""  # A boot of the other node that the manager reported as off.
@@ -147,7 +137,7 @@ class Store:
         self._seed = seed
         self._view: peer_messages.View = ()
         self._has_peer = False  # The view contains both nodes.
-        self._is_split_brain = False  # Both nodes have continued alone (split brain).
+        self._is_split_brain = False  # Both nodes have continued alone.
         self._hellos: dict[str, StoreHello] = {}
         self._is_hello_due = False
         self._image_pieces: list[bytes] = []  # The parts of the source's state that have arrived so far.
@@ -155,11 +145,11 @@ class Store:
         self._proposal_number = 0
         # When the other node was lost, or None while changes are possible.
         self._lost_since: int | None = now
-        self._aside_since = 0  # When the other node stepped aside, as a value of `Leases.age`.
+        self._aside_since = 0  # A value of `Leases.age`.
         self._left_since = 0  # When the other node left the cluster, on the same clock.
         self._disk_failed_at: int | None = None
         self._disk_reason = "disk"  # The message code of the last disk failure.
-        # Why this node wants to step aside. It can do so only while the other node is present.
+        # Why this node wants to withdraw. It can do so only while the other node is present.
         self._leave_reason = ""
         self._releases: dict[
             tuple[str, str], bytes
@@ -271,7 +261,7 @@ class Store:
         if own_hello.presumed_off_boot == peer_hello.boot:
             self.mode = Mode.WAITING  # This node will continue alone.
             # The other node was reported as off, so it must reboot before it may join.
-            self._log_event("warning", "shunned", node=self.other)
+            self._log_event("warning", "shunned", node=self.other)  # "shunned": its hello is ignored.
             return
         self._peer_boot, self._manager_saw_peer_boot, self._is_peer_gone, self._boot_reported_off = (
             peer_hello.boot,
@@ -331,9 +321,9 @@ class Store:
     ) -> str:
         """Return the reason why the two nodes cannot open the store, or "" if they can."""
         if peer_hello.presumed_off_boot == own_hello.boot:
-            return "held-for-off"  # The other node was told that this one is off, and has continued alone.
+            return "held-for-off"  # This node was reported as off, so the other has continued alone.
         if own_hello.is_withdrawn:
-            return self.reason or "aside"
+            return self.reason or "aside"  # "aside": this node has withdrawn.
         if source.cluster != joiner.cluster and joiner.replica_set.disks:
             return "other-store"
         if replica_rules.has_all_changes(source, joiner):
@@ -430,8 +420,8 @@ class Store:
             self._commit(min(self._peer_saved_count, self.log.saved_count))
 
     def _adopt_source_state(self, image: Image, now: int) -> None:
-        """Start adopting the source's state. If that discards local values from which it was not derived, save a copy
-        for the operator first.
+        """Start adopting the source's state. First back up the local values for the operator, if they differ from the
+        source's after a split brain or an accepted data loss.
         """
         local_values = persistent_values(self.log.table.rows)
         if (
@@ -455,7 +445,7 @@ class Store:
             self._set_unbroken(True)
             self._begin_open()
             self._log_event("notice", "alone", node=self.other)
-            if self._has_peer:  # The other node has stepped aside and may be waiting for this message.
+            if self._has_peer:  # The other node has withdrawn and may be waiting for this message.
                 self._effects.append(Send(JoinerReady(view=self._view, replica_set=replica_set)))
         elif not has_image and len(replica_set.disks) < 2:
             self._set_unbroken(self.is_unbroken)  # Rewrite the mark with the new generation.
@@ -498,7 +488,7 @@ class Store:
             self._effects.append(self.log.rewrite(now))
 
     def _on_disk_failed(self, reason: str, now: int) -> None:
-        """Abandon the writes in flight, and step aside if the other node's disk has everything that this one has."""
+        """Abandon the writes in flight, and withdraw if the other node's disk has everything that this one has."""
         if self.reason == self._disk_reason:
             self.reason = reason
         self._disk_reason = reason
@@ -512,8 +502,8 @@ class Store:
     def _on_manager_report(self, report: ManagerReport) -> None:
         """Record the manager's report about the other node.
 
-        Once a boot of that node is reported as off, it stays off whatever happens later. The report therefore cannot
-        race with a view change.
+        Once a boot of that node is reported as off, that boot counts as off forever. The report therefore cannot race
+        with a view change.
         """
         if report.has_left and not self.manager_report.has_left:
             self._left_since = self.leases.age
@@ -568,8 +558,8 @@ class Store:
         )
 
     def _step_aside(self, reason: str, now: int) -> None:
-        """Withdraw from the store. The mark is deleted first, because the other node may continue as soon as it gets
-        the message.
+        """Withdraw from the store. The `UnbrokenMark` is deleted first, because the other node may continue as soon as
+        it gets the message.
         """
         self.mode, self.has_stepped_aside, self.reason = Mode.CLOSED, True, reason
         self._set_unbroken(False)
@@ -597,6 +587,7 @@ class Store:
         if self.has_stepped_aside:
             return self.reason
         if self.mode in (Mode.SYNCING, Mode.GOING_ALONE):  # A healthy node's values would be discarded.
+            # "meeting": the nodes are resynchronizing.
             return "meeting" if self.mode is Mode.SYNCING else "starting"
         # The other node has values and this disk has none.
         if self.mode is Mode.CLOSED and not self.log.replica_set.disks:
@@ -732,7 +723,7 @@ class Store:
     def _is_orphaned(self, lease: Lease) -> bool:
         """Return whether the lease belongs to another boot, of this node or the other, and this node must now end it.
 
-        The nodes rely on each other's clock rate only if one has stepped aside and keeps running.
+        The answer depends on the other node's clock rate only if that node has withdrawn and keeps running.
         """
         if lease.node == self.node:
             return lease.boot != self.boot

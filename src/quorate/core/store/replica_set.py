@@ -65,7 +65,7 @@ def has_all_changes(source: StoreHello, joiner: StoreHello) -> bool:
 def stays_unbroken(joiner: StoreHello, source: StoreHello) -> bool:
     """Return whether the joiner stays unbroken while it copies the source's state.
 
-    It replaces its state atomically, and no change is accepted until then, so a flapping link does not cost it that
-    status.
+    The joiner replaces its state atomically, and no change is accepted until then. It therefore stays unbroken even if
+    the link flaps.
     """
     return joiner.is_unbroken and joiner.replica_set == source.replica_set

@@ -116,8 +116,8 @@ class KeyTable:
         return first_key.decode(errors="replace")
 
     def won_counts(self, node: str) -> WonKeysReport:
-        """Return how many contested keys other than claims a node holds by its leases, and whether it holds any claim
-        (0 or 1).
+        """Return two numbers for a node: how many contested keys other than claims it holds, and 1 if it holds any
+        claim, otherwise 0.
         """
         claim_count = sum(is_within(key, claims.PREFIX, claims.END) for key in self._contested_keys_of(node))
         return WonKeysReport(len(self._contested_keys_of(node)) - claim_count, min(claim_count, 1))

@@ -26,7 +26,7 @@ class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...]  # Cluster members and remote nodes.
     boot_ids: dict[str, str]  # The boot ID of each node that is online.
     remotes: tuple[str, ...] = ()
-    being_fenced: tuple[str, ...] = ()  # Nodes that are being fenced now.
+    being_fenced: tuple[str, ...] = ()
     active: dict[str, tuple[str, ...]] = {}  # The primitives that may be running on each node.
     failures: tuple[tuple[str, str], ...] = ()  # (node, primitive) failures that have not been cleaned up.
     # The result that each node's updater has reported during its current boot.
@@ -34,8 +34,8 @@ class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
     is_in_maintenance: bool = False  # The cluster is in maintenance mode.
     is_idle: bool = True  # The DC has no actions left to run.
     waited_s: int = 0  # The time since this DC first saw the current step.
-    wall: int = 0  # Wall-clock seconds.
-    minute: int = 0  # The minute of the local day.
+    wall: int = 0
+    minute: int = 0
 
     @property
     def active_primitives(self) -> tuple[str, ...]:
@@ -74,9 +74,9 @@ def collect_facts(
 ) -> UpdateFacts:
     """Return the facts that the next step of an update depends on.
 
-    `online` are the members that have the replicated state of the current view (membership). Other members can be
-    present too: briefly after each membership change, and while their manager restarts. `now` is in wall-clock seconds
-    and carries its time zone.
+    `online` lists the members that have the replicated state of the current membership. A member can be present without
+    having that state: briefly after each membership change, and while its manager restarts. `now` is in wall-clock
+    seconds and carries its time zone.
     """
     cib, boots = state.cib, state.boot_ids
     remotes = remote_nodes(cib)

@@ -1,8 +1,10 @@
 """Applies an operator's request (plan, begin, resume or abandon) to the state of a rolling update.
 
 A run is one rolling update of the cluster, and a turn is one node's part in it. A run goes through steps
-(`UpdateStep`). The first is the survey, which finds out which package versions are to be installed. A run is paused
-either because a problem has stopped it, or because it is held after the number of nodes that the operator chose.
+(`UpdateStep`). The first is the survey, which finds out which package versions are to be installed.
+
+A run can be paused in two ways. It is "stopped" after a problem, and "held" once it has updated as many nodes as the
+operator asked for.
 """
 
 from __future__ import annotations
@@ -16,9 +18,9 @@ from quorate.model.update import PAUSED_STEPS, Turn, UpdateRun, Updates, UpdateS
 from .facts import UpdateFacts
 from .steps import cluster_problem, enter_step, with_run
 
-_OUT_OF_SERVICE_STEPS = (
+_OUT_OF_SERVICE_STEPS = (  # In these steps the node must return before the run can be abandoned.
     UpdateStep.INSTALLING,
-    UpdateStep.CHECKING,  # In these steps the node must return before the run can be abandoned.
+    UpdateStep.CHECKING,
 )
 
 
@@ -45,14 +47,14 @@ def apply_request(updates: Updates, request: UpdateChange, facts: UpdateFacts, u
 
 def _plan_run(updates: Updates, request: UpdateChange, facts: UpdateFacts, user: str) -> Updates | Said:
     if updates.run is not None:
-        return say("update.another", by=updates.run.requested_by)
+        return say("update.another", by=updates.run.requested_by)  # Another update is in progress.
     if updates.rebooting is not None:
         return say("update.reboots", node=updates.rebooting.node)
     nodes = tuple(dict.fromkeys(turn.node for turn in request.turns))
     if unknown_node := next((name for name in nodes if name not in facts.nodes), None):
         return say("update.no-node", node=unknown_node, nodes=facts.nodes)
     if cause := cluster_problem(facts):
-        return say("update.not-well", cause=cause)
+        return say("update.not-well", cause=cause)  # The cluster is not healthy.
     turns = tuple(Turn(node=name) for name in nodes)
     run = UpdateRun(
         id=request.run,

@@ -33,6 +33,7 @@ def format_status(run: UpdateRun) -> Sentence:
         return say("update.awaits-window", window=format_window(run.options.window))
     activity = _format_step(run)
     if run.step in PER_NODE_STEPS and (run.pending_stop_reason or run.is_ending):
+        # The run ends after this node's turn.
         activity = say("update.and-then-ends", doing=activity, node=run.node)
     return say("update.runs", doing=activity, done=done_count, count=node_count)
 

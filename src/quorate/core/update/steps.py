@@ -1,27 +1,23 @@
 """The state machine of a rolling update: `next_state(updates, facts)` returns what the DC writes next, or None while it
 waits.
 
-Terms:
-- run: one update of the cluster. A run that is not approved yet is only a plan.
-- turn: one node's part of a run.
-- step: a phase of the run (`UpdateStep`). `_STEP_HANDLERS` lists the steps in order.
-- order: the numbered instruction that is issued when a step is entered. The updater, a process on each node, executes
-  it and answers with an `OrderResult`.
-- drained: the node may run no services.
-- suspect: the node has been modified, and has not passed all checks since.
-- trial: chosen services prefer the updated node, so that they are tried there (`Turn.is_tried`).
-- ending: an operator abandoned the run while its node was out of service. The run ends when the node is back.
-- held: the run pauses after `options.hold_after` nodes, until an operator resumes it.
+A run is one update of the cluster; until it is approved, it is only a plan. A turn is one node's part of a run.
+`_STEP_HANDLERS` lists the steps of a run in sequence. Entering a step issues a numbered order, which the updater
+process on a node executes and answers with an `OrderResult`.
 
 This module decides when a step is complete, which problems stop the run, and which node may reboot next. A step is
 written to the log before any node acts on it, and every step can be repeated, so a new DC continues from the replicated
 state alone.
 
-A problem with the node being updated stops the run at once, and that node stays drained. After any other problem
-(`run.pending_stop_reason`), no further node is drained. A node that is already drained is brought back first, because
-the cluster needs it.
+A problem with the node being updated stops the run at once, and that node stays drained: it may run no services. After
+any other problem (`run.pending_stop_reason`), no further node is drained. A node that is already drained is brought
+back first, because the cluster needs it. The run also waits for its node to come back if an operator abandons it
+meanwhile (`run.is_ending`).
 
-`say(code, ...)` builds a translatable message (`Said`) from the texts in `model/words/english/update`.
+A node is "suspect" if it has been modified and has not passed all checks since. During a node's "trial"
+(`Turn.is_tried`), chosen services prefer the updated node.
+
+The texts for the `say` codes are in `model/words/english/update`.
 """
 
 from __future__ import annotations
@@ -51,8 +47,9 @@ from .facts import UpdateFacts
 
 ANSWER_TIMEOUT_S = 90  # An updater polls every few seconds.
 PLAN_TIMEOUT_S = 1800  # A plan that has not been confirmed by then is dropped.
-REBOOT_TIMEOUT_S = 900  # After this time, a reboot that the system requested no longer blocks others.
-TURN_MINUTES_MIN = 5  # The part of the maintenance window that one node needs at least.
+# After this time, a reboot that a node's operating system requested no longer blocks other reboots.
+REBOOT_TIMEOUT_S = 900
+TURN_MINUTES_MIN = 5  # The least time that must be left in the maintenance window for a node's turn.
 NOTES_MAX = 10
 
 
@@ -132,8 +129,8 @@ def cluster_problem(
 ) -> Said:
     """Return the first problem in the cluster, or "" if there is none.
 
-    A node with another boot ID than in `expected_boot_ids` is a problem. `except_node` is checked elsewhere. A missing
-    remote node counts only once the cluster is idle, because its connection may be down briefly while it moves.
+    A node whose boot ID differs from the one in `expected_boot_ids` is a problem. `except_node` is checked elsewhere. A
+    missing remote node counts only once the cluster is idle, because its connection may be down briefly while it moves.
     """
     for name in facts.nodes:
         if name == except_node:
@@ -151,6 +148,7 @@ def cluster_problem(
     for node, resource in facts.failures:
         if except_node not in (node, resource):
             return say("update.failed", service=resource, node=node)
+    # The cluster is in maintenance mode.
     return say("update.maintained") if facts.is_in_maintenance else ""
 
 
@@ -196,6 +194,7 @@ def _order_problem(run: UpdateRun, facts: UpdateFacts, node: str, result: OrderR
     if result is None:
         return say("update.silent", node=node) if facts.waited_s > ANSWER_TIMEOUT_S else ""
     if result.outcome == "failed":
+        # The node's updater has reported a problem.
         return say("update.told", node=node, problem=_truncated_problem(result))
     return (
         say("update.slow", node=node, seconds=run.options.timeout_s)
@@ -233,8 +232,8 @@ def minutes_left(window: tuple[int, int], minute: int) -> int:
 
 
 def _minutes_needed(run: UpdateRun) -> int:
-    """Return the minutes that a turn needs: as many as the slowest node so far, but few enough to fit in a window that
-    has just opened.
+    """Return the minutes that a turn needs. That is the duration of the slowest turn so far, capped so that a turn fits
+    in a window that has just opened.
     """
     assert run.options.window is not None
     longest_turn_s = max(
@@ -276,6 +275,7 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if not facts.is_idle:
         is_late = run.options.window is None and _is_late(run, facts)
         return (
+            # "restless": the cluster has not become idle.
             _stop_run(run, facts, say("update.restless", seconds=run.options.timeout_s), keep_drained=keep_drained)
             if is_late
             else None
@@ -310,9 +310,10 @@ def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
 
 
 def _on_emptying(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
-    """Handle the step `DRAINING`: wait until the node is drained and its services run elsewhere."""
+    """Wait until the node is drained and its services run elsewhere."""
     cause = cluster_problem(facts, run.boot_ids)
     if not cause and (lost_services := _lost_services(run, facts)):
+        # The services cannot run on another node.
         cause = say("update.no-place", services=lost_services, node=run.node)
     if not cause and facts.is_idle and not facts.active.get(run.node):
         return _with_turn(enter_step(run, UpdateStep.INSTALLING, facts.wall), is_suspect=True, is_installed=False)
@@ -358,8 +359,8 @@ def stop_as_late(run: UpdateRun, facts: UpdateFacts) -> UpdateRun:
 
 
 def _retry_install(run: UpdateRun, facts: UpdateFacts, result: OrderResult) -> UpdateRun | None:
-    """Repeat an interrupted installation once, with a new order for the node's current boot, so that the package
-    manager completes it.
+    """Repeat an interrupted installation once, so that the package manager completes it. The new order names the node's
+    current boot.
     """
     assert run.turn is not None
     if run.turn.interruptions or run.pending_stop_reason or run.is_ending:

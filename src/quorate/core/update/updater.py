@@ -66,8 +66,8 @@ class TaskResult(msgspec.Struct, frozen=True, kw_only=True):
 class UpdateJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The last order that this node accepted, and its progress. It is saved to disk."""
 
-    key: str = ""  # The order's key.
-    run: str = ""  # The ID of the update run.
+    key: str = ""
+    run: str = ""
     boot_id: str = ""  # The boot that `task` belongs to.
     options: Options = msgspec.field(default_factory=Options)
     task: Task | None = None  # The running or next task, or None when the order is finished.

@@ -1,33 +1,26 @@
 """The state machine of one volume export. It derives a goal from the resource agent's actions, and works towards it one
-step at a time.
+step at a time. A supervisor process feeds it events and executes its steps; `interface` defines both.
 
-Terms:
-- volume export: the device-mapper device between a storage volume and its multipath clients. Each of the two storage
-  controllers (nodes) has one for the volume.
-- owner: the controller that has the volume's disks. It lends the volume: it exports it to the other controller, the
-  borrower.
-- real: the export serves the local volume.
-- remote: the export forwards requests to the volume that the owner lends. To attach is to find the lender and log in to
-  it.
-- hold: a period in which the export queues requests.
-- step: one operation on the export, such as loading a device-mapper table. `interface` defines the events and the
-  steps.
-- supervisor: the process that feeds events to this machine and executes its steps.
-- facts: the export's state in the kernel (`KernelState`).
+A volume export is the device-mapper device between a storage volume and its multipath clients. Each of the two storage
+controllers (nodes) has one. The controller that has the volume's disks is the owner, and its export is local: it serves
+the volume itself. The owner also lends (re-exports) the volume to the other controller. That controller attaches: it
+finds the lender and logs in to it. Its export is then remote: it forwards requests to the owner. During a hold, an
+export queues requests.
 
 Invariants (`quorate simulate --storage` checks them against ground truth):
-* Two exports are never real at once. Only a promoted one opens the volume, and the volume exists only on the owner of
-the disks. A demoted export never returns to the volume by itself: the RAID set is being stopped below it, and a stop
-that finds the set in use leads to fencing.
+* Two exports are never local at once. Only a promoted one opens the volume, and the volume exists only on the owner of
+the disks. A demoted export never reopens the volume by itself: the RAID set below it is being stopped, and a stop that
+finds the set in use leads to fencing.
 * Two exports never forward to each other, because a remote export lends nothing.
 * A hold ends within `hold_limit_ns`. The export then closes its clients' sessions and fails the queued requests, and
-the clients use their other path. An export that was remote does not just wait for that limit: after `RETURN_NS` it
-polls its owner once per second. If the owner still lends, the switchover was cancelled. No clone notification reports
-such a cancellation.
+the clients use their other path.
 * There are no ghost writes, that is, old requests that reach the volume after the client has retried them over its
 other path. If a client was lost while its requests were queued, or this node was stalled, no queued request is
 forwarded.
 * The RAID set's journal is in write-back mode only while it has two good copies.
+
+No clone notification reports that a switchover was cancelled. An export that was remote before a hold therefore polls
+its owner once per second, starting after `RETURN_NS`. If the owner still lends, the switchover was cancelled.
 
 A failed step is retried, after one second at first and ten seconds at most. An action that waits for the failed step is
 answered at once, except that a stop or demote fails only after several attempts.
@@ -68,7 +61,7 @@ from .steps import Goal, GoalKind, Observations, PendingAction, is_action_comple
 
 HOLD_LIMIT_NS = 20 * SECOND
 STALL_NS = 3 * SECOND  # This long without an event means that this node was stalled, and others may have acted.
-# The time after a stall in which the kernel forwards, or fails to forward, the requests that arrived meanwhile.
+# The window after a stall in which the kernel may still be handling requests that arrived during the stall.
 AFTER_STALL_NS = 6 * SECOND
 RETRY_NS, RETRY_NS_MAX = SECOND, 10 * SECOND
 QUICK_RETRY_NS = SECOND // 4  # Used while the next owner starts to lend.
@@ -90,13 +83,13 @@ class VolumeExport:
     def __init__(
         self, me: str, peers: Sequence[str], facts: KernelState, now: int, *, hold_limit_ns: int = HOLD_LIMIT_NS
     ) -> None:
-        self.me = me  # The name of this node.
+        self.me = me
         self._peers = deque(peers)  # The first one is asked next.
         self.facts = facts
         self.goal = _goal_of(me, facts)
         self.observations = Observations(must_close=facts.may_wait)
         self.fault = ""  # Why a promoted export does not serve.
-        self.step: Step | None = None  # The step in flight.
+        self.step: Step | None = None
         self._limit_ns = hold_limit_ns
         self._last_event_at = now
         self._held_since: int | None = None
@@ -197,8 +190,8 @@ class VolumeExport:
     def _on_stall(self, stalled_ns: int, now: int) -> None:
         """Recover after this node was stalled.
 
-        Meanwhile another node may have taken the disks. Clients may have retried the requests that are queued here, or
-        those that this node's kernel is forwarding right now and the owner will refuse.
+        Meanwhile another node may have taken the disks. Clients may have retried the requests that are queued here.
+        They may also have retried those that this node's kernel is forwarding right now, which the owner will refuse.
         """
         self._after_stall_until = now + AFTER_STALL_NS
         self._previous_goal = None

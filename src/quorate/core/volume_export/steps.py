@@ -2,9 +2,9 @@
 goal.
 
 A volume export is the device-mapper device between a storage volume and its clients. Each of the two storage
-controllers has one. The owner's export is *real*: it serves the local volume. The owner also *lends* the volume by
+controllers has one. The owner's export is *local*: it serves the volume itself. The owner also *lends* the volume by
 exporting it to the peer controller (the borrower), whose export is then *remote* and forwards requests. An export
-*holds* when it queues requests. In the functions, `me` is the name of this node and `facts` is the kernel state.
+*holds* when it queues requests.
 
 The order of the steps keeps data safe:
 * Lending stops before the export holds or becomes remote. The peer's requests therefore drain to the volume, and two

@@ -1,8 +1,8 @@
 """Writes the key file for a bundle's container before the container starts, and removes it when the container stops.
 
 The key authenticates only the connection to this one replica. A cluster member derives it from the cluster key. A
-remote node receives it like other secrets, from the node that hosts its connection, together with the request to start
-the container.
+remote node receives it together with the request to start the container. Like other secrets, it comes from the node
+that hosts the remote node's connection.
 """
 
 from __future__ import annotations

@@ -180,10 +180,11 @@ def find_marked(mark: str, command_line: str) -> int:
 
 
 def _may_be_agent(pid: int) -> bool:
-    """Return whether a process looks like one that a manager has spawned.
+    """Return whether a process looks like one that a manager has spawned: it leads a process group but no session, and
+    has called exec.
 
-    Services inherit the mark, but a daemon either leads a session or leads no group, and a subshell of the agent has
-    not called exec. Raises OSError.
+    Services inherit the mark, but fail this test. A daemon either leads a session or leads no group, and a subshell of
+    the agent has not called exec. Raises OSError.
     """
     fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     group, session, flags = int(fields[2]), int(fields[3]), int(fields[6])

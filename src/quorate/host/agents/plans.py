@@ -42,8 +42,8 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     argv: tuple[str, ...]
     environment: dict[str, str]
     stdin: bytes | None = None
-    lsb: bool = False  # The exit code is an LSB code.
-    lsb_status: bool = False  # The exit code is that of an LSB `status` call.
+    lsb: bool = False
+    lsb_status: bool = False
     may_stay_loaded: bool = False  # The agent may stay loaded between actions, if it supports that (`residents`).
 
     def ocf_code(self, exit_code: int) -> int:

@@ -106,7 +106,7 @@ class RunningProcess:
     """A process that runs with a timeout. The constructor spawns it, and may raise SpawnError.
 
     - `on_exit` is called once, and never from inside the constructor.
-    - `on_gone` is called if a process that was reported with `survives` exits later.
+    - `on_gone` is called if a process that was reported as unkillable exits later.
     - `on_killing` is called with the PID just before the process group is killed.
     """
 

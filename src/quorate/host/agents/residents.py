@@ -45,7 +45,7 @@ _ENCODER = msgspec.json.Encoder()
 class Resident:
     """A process that keeps an agent loaded between actions.
 
-    `modification_times` has the modification times of the agent's files when it was loaded. Raises SpawnError.
+    `modification_times` describes the agent's files at the time of loading. Raises SpawnError.
     """
 
     def __init__(

@@ -1,10 +1,10 @@
 """Runs resource agents and fence agents for the cluster manager, on the daemon's event loop.
 
 The manager's state machine (the core) requests work with *effects* (`fx`), and gets the results as *events* (`ev`).
-This module executes the effects RunAgent, RunFenceAgent, KillAgent and LoadMetadata. Every RunAgent and RunFenceAgent
-is answered by exactly one AgentExited. The exception is an AgentExited with `alive` set, which means that the process
-could not be killed. A second AgentExited follows when that process finally exits. Every LoadMetadata is answered by one
-MetadataLoaded. No answer is delivered from inside the call.
+This module executes the effects `RunAgent`, `RunFenceAgent`, `KillAgent` and `LoadMetadata`. Each agent run is answered
+by one `AgentExited`. If the process could not be killed, that event has `alive` set, and a second one follows when the
+process finally exits. Every `LoadMetadata` is answered by one `MetadataLoaded`. No answer is delivered from inside the
+call.
 
 Terms:
 - service: a resource on this node, with the processes that its agent has started. `ServiceTracker` watches them.
@@ -88,9 +88,7 @@ class AgentRunner:
     """Runs the actions of resource and fence agents for the manager. `deliver` is called on the loop with each answer."""
 
     def __init__(self, loop: Loop, deliver: Deliver, settings: AgentSettings, events: Guard | None = None) -> None:
-        """Set up the runner. `events` is the guard that disables the watching of service events after an internal error
-        in it.
-        """
+        """Set up the runner. The guard disables the watching of service events if that code has an internal error."""
         self.settings = settings
         self.ledger = Ledger(settings.run_directory / "ledger")
         self.services = ServiceTracker(loop, settings.run_directory, self._on_service_event, events or Guard("events"))

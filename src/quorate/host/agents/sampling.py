@@ -1,8 +1,8 @@
 """Samples the processes of a slow agent action before it times out, to find out what it is waiting for.
 
 A sample is taken at 70 % of the timeout, and again shortly before the end. The sampler is a separate program
-(`host/slowness/look.py`), which may run until the action times out. A sampler that hangs on a dead disk is left
-hanging, and fewer samples are taken as a result. `core/slowness` interprets the samples.
+(`host/slowness/look.py`), which may run until the action times out. A sampler can itself hang on a dead disk; no new
+one is started while `HUNG_SAMPLERS_MAX` have not exited. `core/slowness` interprets the samples.
 """
 
 from __future__ import annotations
@@ -48,13 +48,14 @@ class SampleTarget(msgspec.Struct, frozen=True):
     pid: int  # The PID of the action, or of the supervisor process that runs it.
     is_supervised: bool = False  # `pid` is the supervisor process.
     cgroup: str = ""  # The service's cgroup, if known.
-    processes: tuple[int, ...] = ()  # The service's PIDs, if known.
+    processes: tuple[int, ...] = ()  # Empty if unknown.
 
 
 def sampler_argv(target: SampleTarget, window_s: float) -> list[str]:
     """Return the sampler's command line. It needs only the standard library, and starts faster without site packages."""
     import_root, window_ms = str(Path(quorate.__file__).parents[1]), str(int(window_s * 1000))
     processes = " ".join(map(str, target.processes))
+    # "kept" tells the sampler that the PID is the supervisor's.
     supervised_flag = "kept" if target.is_supervised else ""
     return [
         sys.executable,

@@ -3,13 +3,13 @@
 systemd must not restart a cluster-managed unit on its own, and at shutdown the unit must stop before the cluster does.
 An override file configures this while the resource is started, and is removed when it is stopped.
 
-An operation's result is the unit's state after its job has finished. State and job come from the same reply, because a
-state that is read before the job begins is the old one. Without a reply nothing is known, and the call is repeated
-until the operation times out.
+An operation's result is the unit's state after its job has finished. The state and the job ID are read in one call,
+because a state that is read before the job begins is the old one. A call that gets no reply is repeated until the
+operation times out.
 
 A daemon reload takes seconds on a busy machine, so no start or stop waits for one unless the unit's own file has
-changed. For the same reason, the override of a unit that exited by itself is kept briefly after its stop: otherwise its
-next start would have to wait for the reload.
+changed. Removing an override file also causes a reload. A unit that exited by itself is likely to be restarted, so its
+override is kept briefly after its stop; otherwise the start would have to wait for that reload.
 
 Source: org.freedesktop.systemd1(5); Pacemaker's behaviour as described in Pacemaker Administration.
 """
@@ -72,9 +72,9 @@ def unit_exists(agent: str) -> bool:
 class UnitState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a systemd unit, taken from a single reply."""
 
-    load: str  # LoadState
-    active: str  # ActiveState
-    sub: str  # SubState
+    load: str
+    active: str
+    sub: str
     job: int  # The ID of the unit's queued or running job, or 0.
     is_outdated: bool  # its file has changed since systemd read it
     description: str
@@ -173,7 +173,7 @@ class Systemd:
         )
 
     def keep_override(self, override: Path) -> None:
-        """Cancel the scheduled removal of an override file."""
+        """Keep an override file whose removal was scheduled."""
         if (removal := self._scheduled_removals.pop(override, None)) is not None:
             removal.cancel()
 
@@ -229,8 +229,9 @@ class UnitOperation:
             return OCF_NOT_INSTALLED, f"systemd knows no unit {self.unit}", True
 
     async def _monitor(self, wait_for_job: bool = False) -> UnitResult:
-        """Report whether the unit runs. A running unit counts even with a queued job (unless `wait_for_job` is set);
-        otherwise wait for the job to finish.
+        """Report whether the unit runs, after waiting for its job or state change to finish.
+
+        A running unit with a queued job is reported at once, unless `wait_for_job` is set.
         """
         state = await self.query_state()
         while not state.is_settled and (wait_for_job or state.is_stopped or state.active in _TRANSITIONAL):

@@ -71,7 +71,7 @@ class SystemdBus:
         self._disconnected: asyncio.Future[None] | None = None
         self._job_results: OrderedDict[str, str] = OrderedDict()
         self._job_waiters: set[asyncio.Future[None]] = set()
-        self._watched: dict[str, Callable[[str], None]] = {}  # callbacks, by the unit's object path
+        self._watched: dict[str, Callable[[str], None]] = {}  # by the unit's object path
 
     async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
         """Call a method of systemd. Raises SystemdError and Unanswered."""

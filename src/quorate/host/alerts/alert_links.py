@@ -25,7 +25,7 @@ from quorate.model.state.console import DAY, DUTY, Book, Duty
 from quorate.model.untrusted import decode_json
 
 DUTY_PATH = "/duty"  # the console's page for the on-call operator
-# the kinds of alert that get an incident link
+# The kinds of alert that get an incident link. "fencing-owed": a node still has to be fenced. "takeover": a failover.
 INCIDENT_KINDS = ("node", "fencing", "fencing-owed", "takeover", "resource")
 
 

@@ -40,8 +40,8 @@ ACCEPTED_MESSAGE = say("entry.taken")
 _HTTP_STATUS_BY_ERROR = {
     "malformed": 400,
     "forged": 403,
-    "foreign": 403,
-    "late": 410,
+    "foreign": 403,  # the token is for another cluster
+    "late": 410,  # the token has expired
     "used": 409,
 }  # HTTP status, by the manager's error code for a token
 _DEFAULT_BUTTON_LABEL = "Send this answer"  # the button's label when the content of the token is unknown
@@ -69,7 +69,7 @@ class Response(msgspec.Struct, frozen=True):
     status: int
     said: Said  # the localized message
     token: str = ""
-    button: str = ""  # the label of the button that submits `token`; "" for a page without a button
+    button: str = ""  # The button submits `token`. "" for a page without a button.
 
     def as_json(self, message: str) -> dict[str, object]:
         """Return the response as a JSON object. The argument `message` is the response's message in the client's

@@ -28,7 +28,8 @@ from .alert_links import Links
 from .journal import AlertJournal
 from .runner import AlertRunner, AlertSettings
 
-_RC_BY_TOKEN_ERROR = {"malformed": 64, "forged": 4, "foreign": 4, "late": 124}  # Pacemaker's exit codes
+# Pacemaker's exit codes. "foreign": for another cluster; "late": expired.
+_RC_BY_TOKEN_ERROR = {"malformed": 64, "forged": 4, "foreign": 4, "late": 124}
 _RC_DISABLED = 1
 
 
@@ -118,6 +119,7 @@ class AlertService:
                 self._report("warning", "answer-refused", {"code": error.code, "error": str(error)})
             return reply(event, rc=_RC_BY_TOKEN_ERROR[error.code], message=error.said, data={"code": error.code})
         if isinstance(request, protocol.AnswerQuery):
+            # "word" is the operator's decision.
             return reply(event, data={"word": answer.decision, "target": answer.target})
         self._report("notice", "answer-taken", {"word": answer.decision, "target": answer.target, "by": answer.by})
         takeover_request = protocol.TakeoverAsked(

@@ -1,9 +1,9 @@
 """Arbiter driver for the quorum disk, a shared disk that helps to decide whether a partition may run resources. The
 driver forwards each request (`Question`) to this node's disk process over a local socket.
 
-The disk process owns the node's slot on the disk and does all reads and writes (`host/disk/service`). It always answers
-a pending question before `timeout_ms` has passed, with a tenth to spare. A SILENT verdict (no answer) produced here
-therefore means that the process is missing or hangs.
+The disk process owns the node's slot on the disk and does all reads and writes (`host/disk/service`). It answers every
+request within 90 % of `timeout_ms`. If this driver has to give the verdict SILENT (no answer) itself, the process is
+therefore missing or hangs.
 
 If a pending settings change adds a disk (`host/disk/coming`), its disk process is started when the disk is first
 queried, and the driver waits for it.

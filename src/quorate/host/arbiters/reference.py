@@ -31,7 +31,7 @@ _SHARE_OF_TIMEOUT = 0.9  # the rest covers event loop delays, so that the answer
 
 class ReferenceOptions(msgspec.Struct, frozen=True, kw_only=True):
     addresses: tuple[str, ...]
-    need: int  # how many of the addresses must respond
+    need: int
     method: str
     interface: str
 

@@ -1,5 +1,5 @@
 """TLS for connections to arbiters (external tie-breakers such as the lock service and the witness): client and server
-contexts, and a clear one-sentence message for each kind of certificate failure. "Authority" means the CA certificate.
+contexts, and a clear one-sentence message for each kind of certificate failure.
 """
 
 from __future__ import annotations

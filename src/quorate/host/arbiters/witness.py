@@ -71,7 +71,7 @@ class Driver:
         self._report_interval_s = int(options.get("report_ms", str(REPORT_MS_DEFAULT))) / 1000
         self._path = f"/v1/clusters/{surroundings.cluster}"
         self._facts_source = ManagerFactsSource(surroundings)
-        self._highest_token = 0  # the highest grant number that the witness has returned
+        self._highest_token = 0
         self._report_task: asyncio.Task[None] | None = None
         self.start_reporting()
 

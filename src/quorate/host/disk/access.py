@@ -117,9 +117,9 @@ class QuorumDisk:
         self.file = file
         self.header = header
         self.keys = keys
-        self._failures = 0  # consecutive failures
-        # the keys with which the header is assumed to be authenticated; with a single key it is unknown whether a key
-        # rotation is in progress
+        self._failures = 0
+        # The keys with which the header on disk is assumed to be authenticated. If there are several keys, the first
+        # record write rewrites the header.
         self._header_keys = keys[:1]
 
     def write_record(self, slot: int, copy: int, record: Record) -> None:

@@ -122,7 +122,7 @@ class DiskService:
         self._listener = sockets.listen(socket_of(paths.run, arbiter.name), backlog=CLIENTS_MAX)
         self._clients: dict[int, tuple[socket.socket, frames.FrameReader]] = {}
         self._deadlines = Deadlines()
-        # question number -> descriptor of the connection that waits for the answer
+        # request number -> descriptor of the connection that waits for the answer
         self._pending: dict[int, int] = {}
         self._last_question_number = 0
         self._poll = select.poll()

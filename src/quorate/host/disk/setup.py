@@ -1,10 +1,10 @@
-"""Creates a quorum disk (a shared disk that helps to decide which partition may run resources) and changes its slots,
-for `quorate disk init`. Each node has one slot, to which it writes its heartbeat. `form` is the module that defines the
-on-disk format.
+"""Creates a quorum disk and changes its slots, for `quorate disk init`. A quorum disk is a shared disk that helps to
+decide which partition may run resources. Each node has one slot, to which it writes its heartbeat. `form` is the module
+that defines the on-disk format.
 
-Without `force`, a device is refused unless its first MiB is empty (a file system may start as late as 64 KiB). This
-includes another cluster's quorum disk. A device is always refused if it is in use (mounted), is being written (perhaps
-by another machine), or is too small.
+Without `force`, a device is refused unless its whole first MiB is empty, because a file system may start as late as 64
+KiB. Another cluster's quorum disk is therefore refused too. A device is always refused if it is in use (mounted), is
+being written (perhaps by another machine), or is too small.
 """
 
 from __future__ import annotations
@@ -29,8 +29,9 @@ from .access import BUFFER_BYTES, DiskError, DiskFile, QuorumDisk, open_disk, wr
 _SAMPLE_SECONDS = 1.5
 _SAMPLE_HEARTBEATS = 3
 _FOREIGN_SAMPLE_SECONDS = 6.0  # longer than the slowest heartbeat that the settings allow
-# A term numbers one choice of the disk's lease holder. A new disk's base term is the creation time shifted by this many
-# bits, so that its terms exceed those of any earlier disk.
+# The partition that holds the disk's lease may run resources. Each election of a lease holder has a number, its term. A
+# new disk's base term is the creation time shifted by this many bits, so that its terms exceed those of any earlier
+# disk.
 _BASE_TERM_SHIFT = 20
 
 
@@ -107,8 +108,8 @@ def add_slots(path: Path, cluster: str, nodes: tuple[int, ...], keys: tuple[byte
 def reset_slot(
     path: Path, cluster: str, node: int, keys: tuple[bytes, ...], sleep: Callable[[float], None] = time.sleep
 ) -> None:
-    """Reinitialize a damaged slot. This erases the Paxos promises that its node recorded there, so the node must be
-    off.
+    """Reinitialize a damaged slot. The slot's node must be off, because this erases the promises that the node recorded
+    there while electing the lease holder (by Paxos).
     """
     disk = open_disk(path, cluster, keys)
     with _closing(disk):

@@ -3,14 +3,14 @@
 library handles, the timers and the manager's socket.
 
 The manager uses the same socket and the same messages as with quorate's own engine. This process is lightweight and
-always drains Corosync, because Corosync grows without bound if a client does not. Whatever the manager does not read is
-buffered here up to a limit, beyond which the manager counts as gone.
+always reads what Corosync has queued for it, because Corosync's memory use would otherwise grow without bound. Whatever
+the manager does not read is buffered here up to a limit, beyond which the manager counts as gone.
 
 Corosync itself is a separate program (see `corosync_process`). While it is not running, this process waits for it. When
 it dies, the manager is notified at once that it has no engine, and all handles are recreated.
 
-`Agreed` holds the settings on which the cluster has agreed, and their `epoch` is their version number. The manager
-passes new ones to the engine with `Reconfigure`.
+When the cluster has agreed on new settings, the manager passes them to the engine with `Reconfigure`. Their `epoch` is
+their version number.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ _EVENT_ROUNDS_MAX = 10_000  # limit on multicasts per loop iteration
 _UNSAFE_RECHECK_NS = SECOND  # time until a Corosync with unsafe settings is checked again
 _PEER_WAIT_NS = 30 * SECOND  # after this time, a node that has not joined is logged once
 _FIRST_WAIT_NS = 15 * SECOND  # after this time, an unresponsive Corosync is logged
-# the stack size of the thread that reconfigures Corosync; all memory of this process is locked
+# a small stack for the thread that reconfigures Corosync, because all memory of this process is locked
 STACK_BYTES = 256 * 1024
 # codes of reports that a connected manager logs too, so they are logged here only at debug level
 _LOGGED_BY_MANAGER = frozenset({"view", "paused"})
@@ -73,8 +73,7 @@ _LOGGED_BY_MANAGER = frozenset({"view", "paused"})
 class CorosyncEngine:
     """One node's engine on Corosync. Each loop iteration waits until the next timer at most, and then does what is due.
 
-    `stamp` reads the manager's liveness timestamp. `first_number` keeps the view numbers after a restart above those of
-    the previous run.
+    `first_number` keeps the view numbers after a restart above those of the previous run.
     """
 
     def __init__(
@@ -299,8 +298,8 @@ class CorosyncEngine:
         self._check_missing_peers(now)
 
     def _check_missing_peers(self, now: int) -> None:
-        """Log peers that have been absent from the ring for long. Corosync cannot see a node that runs another engine,
-        so absence is the only sign.
+        """Log peers that have been absent from the ring for a long time. Such a peer may be running quorate's own
+        engine, which Corosync cannot see, so its absence is the only sign of that mistake.
         """
         ring_nodes = self._machine.ring_nodes
         if ring_nodes is None:

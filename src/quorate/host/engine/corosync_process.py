@@ -52,9 +52,9 @@ def check_configuration(node_settings: settings.Settings) -> None:
 
 
 def pending_conf_path(path: Path) -> Path:
-    """Return the path of the configuration for Corosync's next start.
+    """Return the path of the configuration file for Corosync's next start.
 
-    It holds what the running Corosync could not apply, or was applying when this node went down.
+    The file exists if the running Corosync could not apply a change, or if this node went down in the middle of one.
     """
     real_path = path.resolve()
     return real_path.with_name(real_path.name + ".next")
@@ -66,7 +66,8 @@ def _activate_pending_conf(path: Path) -> None:
 
 
 def _correct_file(path: Path, text: str, node_settings: settings.Settings) -> str:
-    """Write the corrected corosync.conf if Corosync is not running, and return the text now in the file.
+    """Correct the links' ping settings in corosync.conf if Corosync is not running, and return the text now in the
+    file.
 
     A running Corosync gets the corrections with the next settings change.
     """

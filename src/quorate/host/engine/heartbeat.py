@@ -1,28 +1,24 @@
 """The process of quorate's own engine, which replaces Corosync: sockets, encryption and timers around the state machine
 `HeartbeatEngine` (`core/messaging`).
 
-Terms:
-- manager: the daemon that runs resources. It is the engine's main client.
-- view: an agreed membership list. The view counter numbers the views, and is kept on disk across restarts.
-- incarnation: the random ID of one run of a node's engine. A peer's incarnation is admitted once it has proved to be
-  live by answering a challenge.
-- key epoch: the generation number of a cluster key. The `epoch` of the agreed cluster settings (`Agreed`) is a
-  different thing: their version number.
-- watchdog feeder: the process that keeps the watchdog from resetting the node. The engine publishes lease renewals for
-  it.
+The engine provides heartbeats, views (agreed membership lists) and ordered messages. Its main client is the manager,
+the daemon that runs resources. The manager talks to it over a Unix socket (root or the same user only), using the
+messages of `model/engine/group`. A manager that does not drain its socket, or whose liveness timestamp is too old,
+counts as absent.
 
-The engine provides heartbeats, views and ordered messages, and must be on time under any load. It has its own epoll
-loop instead of asyncio, with few objects, no garbage to collect and few imports. It runs with real-time scheduling and
-locked memory, and owns all links and the key. The manager talks to it over a Unix socket (root or the same user only),
-using the messages of `model/engine/group`.
+The engine must be on time under any load. It has its own epoll loop instead of asyncio, with few objects, no garbage to
+collect and few imports. It runs with real-time scheduling and locked memory, and owns all links and the key.
 
 One iteration of the loop drains the links, reads from the manager, passes all of that to the state machine with one
 timestamp, fires the timers, and writes the results. Each step has a budget per iteration, so that none can starve the
 heartbeat.
 
-A manager that does not drain its socket, or whose liveness timestamp is too old, counts as absent. On an error at
-startup the process exits with a one-sentence message (exit code 78). One
-working link is enough to start; the others are retried.
+An incarnation is the random ID of one run of a node's engine. A peer's incarnation is admitted once it has proved to be
+live by answering a challenge. The epoch of a cluster key is its generation number, whereas the epoch of the cluster
+settings is their version number.
+
+On an error at startup the process exits with a one-sentence message (exit code 78). One working link is enough to
+start; the others are retried.
 """
 
 from __future__ import annotations
@@ -74,11 +70,12 @@ _PACKETS_PER_ITERATION = 128  # per link
 _SERIAL_TICK_NS = 5 * MILLISECOND
 # an unexpected gap of this length between two iterations counts as a stall of this process
 _PAUSE_NS = SECOND
-_RENEWALS_INTERVAL_NS = 150 * MILLISECOND  # time between updates for the watchdog feeder
+# time between updates of the lease renewals, which the process that feeds the watchdog reads
+_RENEWALS_INTERVAL_NS = 150 * MILLISECOND
 _EVENT_ROUNDS_MAX = 100  # events that remain after this many rounds wait for the next loop iteration
 _NONCE_BITS = 63
 _PROBLEM_KINDS_MAX = 256
-# the stack size of the thread that writes the view counter; all memory of this process is locked
+# a small stack for the thread that writes the view counter, because all memory of this process is locked
 _STACK_BYTES = 256 * 1024
 # codes of reports that a connected manager logs too
 _LOGGED_BY_MANAGER = frozenset({"link-up", "link-down", "view", "proposing", "diagnosis", "paused"})
@@ -131,6 +128,7 @@ class EngineProcess:
         # the second of the last report, by (code, peer, link number)
         self._problem_reported_at: dict[tuple[str, NodeId | None, int], int] = {}
         self._iteration_began_at = 0
+        # the view counter numbers the views, and is kept on disk across restarts
         self._counter_file = counter_file
         self._counter_requested = 0
         self._counter_writer: threading.Thread | None = None
@@ -245,7 +243,7 @@ class EngineProcess:
             self._report_problem("foreign-cluster", None, link, source=source)
             return
         sender = NodeId(header.source)
-        is_peer = sender in self._peers
+        is_peer = sender in self._peers  # false also for a packet that carries this node's own ID
         if not is_peer and (sender != self._config.node or header.incarnation == self._incarnation):
             self._report_problem("unknown-node", None, link, source=source, claims=str(sender))
             return
@@ -272,6 +270,7 @@ class EngineProcess:
                 self._report_problem(error.code, sender if is_peer else None, link, source=source)
             return
         if not is_peer:
+            # another engine has the cluster key and uses this node's ID
             self._report_problem("duplicate-id", sender, link, source=source)
             return
         if not wire.VERSION_OLDEST <= header.version <= wire.VERSION_NEWEST:
@@ -423,7 +422,9 @@ class EngineProcess:
         self._local_socket.send_to_manager(msgspec.structs.replace(answer, problem=self._reported_problem), now)
 
     def _resend_changed_problem(self, now: int) -> None:
-        """Resend the answer to the latest settings if its problem has changed."""
+        """Send the manager the answer to the latest settings again if the problem that it reports has changed, for
+        example because a link has opened.
+        """
         if (
             self._last_reconfigured is not None
             and (self._last_reconfigured.problem or self._links.problem) != self._reported_problem
@@ -451,7 +452,7 @@ class EngineProcess:
 
     def on_control_request(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
         problem = self.reload_keys() if isinstance(request, engine_control.KeysReload) else ""
-        # `quorate keygen --finish` asks the manager, which must be at least as up to date as this answer
+        # `quorate keygen --finish` reads the key state from the manager, so update the manager before answering
         self._send_key_state()
         return self._rotation.status(self._engine.detector.heard_peers, problem)
 
@@ -552,7 +553,7 @@ class EngineProcess:
         self._assembler.expire(now)
         for link, cause in self._links.carriers.faults(now):
             self._enqueue(interface.LinkFault(link=link, cause=cause))
-        for link, has_carrier in self._links.carriers.turns():  # the carrier changes since the last call
+        for link, has_carrier in self._links.carriers.turns():
             self._enqueue(interface.CarrierChanged(link=link, has_carrier=has_carrier))
         if self._rotation.is_in_progress and now >= self._keys_check_at:
             self._check_keys(now)
@@ -588,7 +589,9 @@ class EngineProcess:
                 self._perform(effect, now)
 
     def _publish_renewals(self, now: int) -> None:
-        """Publish the lease renewals for the watchdog feeder. A new view is published before the manager learns of it."""
+        """Publish the lease renewals for the process that feeds the watchdog. A new view is published before the
+        manager learns of it.
+        """
         renewals = self._engine.renewals
         if self._renewals_writer is not None and (
             now >= self._renewals_at + _RENEWALS_INTERVAL_NS or renewals.view != self._renewals_view
@@ -663,7 +666,7 @@ class EngineProcess:
 
 
 def run(node_settings: settings.Settings, tolerant: bool) -> int:
-    """Run the engine until SIGTERM, and return the exit code. With `tolerant`, start even if no link can be opened."""
+    """Run the engine until SIGTERM, and return the exit code."""
     for table_name in ("flaws", "keys"):
         # load the message tables now: the key file is reloaded at run time, when no other file may be read
         table(LANGUAGES[0], table_name)

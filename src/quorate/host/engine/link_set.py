@@ -35,13 +35,13 @@ class LinkSet:
         self._previous: dict[int, list[Link]] = {}
         self._poll = poll
         self._log = log
-        self._watched: dict[int, Link] = {}  # by descriptor
-        self._reopen_at: dict[int, int] = {}  # by number
-        self._faults: dict[int, str] = {}  # why a link is not open, by number
+        self._watched: dict[int, Link] = {}
+        self._reopen_at: dict[int, int] = {}  # by link number
+        self._faults: dict[int, str] = {}  # by link number
         self._rebuild_indexes()
 
     def _rebuild_indexes(self) -> None:
-        """Rebuild the NIC monitor (`carriers`) and the list of links that need paced writing (`paced_links`)."""
+        """Rebuild the NIC monitor and the list of links that need paced writing."""
         self.carriers = Carriers(link for link in self._current.values() if isinstance(link, UdpLink))
         self.paced_links = tuple(link for link in self.all_adapters() if link.kind == "serial")
 
@@ -190,8 +190,8 @@ def _serial_link(cluster_settings: Agreed, link: settings.SerialLink, own_name: 
 def open_links(links: tuple[Link, ...], tolerant: bool, log: Log) -> None:
     """Open the links that work, and log the others, which `LinkSet` retries later.
 
-    Raises LinkError if no link works, unless `tolerant` is set. It is set after an engine restart, when the node is
-    already running.
+    Raises LinkError if no link works, unless `tolerant` is set. That is the case after an engine restart, when the node
+    is already running.
     """
     errors: dict[str, LinkError] = {}
     for link in links:

@@ -1,20 +1,22 @@
-"""The local socket of the engine (the membership and messaging process). One listener serves the manager (the daemon
-that runs resources), programs that use application groups (process groups, as in Corosync's CPG), and operators'
-requests.
+"""The Unix socket of the engine (the membership and messaging process). Both engines, quorate's own and the one on
+Corosync, serve it from their main loop. It has three kinds of client, and a connection's first message shows which kind
+it is:
 
-This module decides who may connect, what kind of client a connection is (its first message determines that), how much
-data may be queued for each, and when the manager counts as absent. The meaning of the messages is up to the engine
-(`model/engine/group`), the group layer (`core/groups`) and the engine process (`model/engine/control`). Both engines
-(quorate's own and the one on Corosync) use this module inside their single loop.
+- The manager, the daemon that runs resources. Its messages (`model/engine/group`) go to the engine's state machine.
+- Programs that use application groups (like Corosync's CPG). Their messages go to the group layer (`core/groups`).
+- Operators, whose requests (`model/engine/control`) query or reload the cluster keys.
 
-Root and the engine's own user may do everything. Members of the group haclient may join application groups. The manager
-has priority, and programs cannot disturb it. A newer manager replaces the connected one. A manager that does not drain
-its socket, or whose liveness timestamp is too old, counts as absent. A program that reads too slowly is disconnected,
-with a final GroupEnded message that says why.
+Root and the engine's own user may do everything. Members of the group haclient may join application groups.
 
-Bounds: 64 connections of programs (beyond that, the user with the most loses the oldest; up to 16 such connections get
-an explanation) and 128 of root. 48 MiB may be queued for the manager, and 4 MiB for a program. A final message must be
-read within 5 s. Any client but the manager has 30 s to complete a message that it has begun, or to send its first.
+The manager has priority, and programs cannot disturb it. A newer manager replaces the connected one. A manager that
+does not drain its socket, or whose liveness timestamp is too old, counts as absent. A program that reads too slowly is
+disconnected, with a final GroupEnded message that says why.
+
+Root may have 128 connections, and all other users together 64. When those 64 are in use, the user who has the most
+connections loses one.
+
+48 MiB may be queued for the manager, and 4 MiB for a program. A final message must be read within 5 s. Any client but
+the manager has 30 s to complete a message that it has begun, or to send its first.
 """
 
 from __future__ import annotations
@@ -45,7 +47,8 @@ from quorate.model.ids import MILLISECOND, SECOND, NodeId
 
 # for users other than root; root has a separate limit, twice as high
 CONNECTIONS_MAX = ENGINE.limits[CONNECTIONS].others
-# excess connections that get an explanation; further ones are closed at once, which bounds their number
+# A connection that is closed because of the limit stays open until its client has read why. At most this many may be in
+# that state; further connections are closed at once.
 _EXCESS_CONNECTIONS_MAX = 16
 PROGRAM_PENDING_MAX = 4 * 1024 * 1024
 _MANAGER_PENDING_MAX = 48 * 1024 * 1024
@@ -86,7 +89,7 @@ class _Connection(msgspec.Struct):
     # "new" until the first message, then "manager", "program" or "operator"; "closing" while the final message is sent
     state: str = "new"
     event_mask: int = select.EPOLLIN  # the registered epoll events
-    held: bool = False  # reading is paused for flow control
+    held: bool = False  # for flow control
     drop_at: int = 0  # when a closing connection is dropped
     # random ID of the client as a member of application groups
     member_id: int = msgspec.field(default_factory=lambda: int.from_bytes(os.urandom(8), "big") >> 1)
@@ -155,7 +158,7 @@ class LocalSocket:
         return self._manager is not None
 
     def on_pause(self, now: int) -> None:
-        """Record that this process was stalled, so that the manager is not blamed for the silence until now."""
+        """Record that this process was stalled, so that the clients are not blamed for their silence until now."""
         self._awake_since = now
         self._deadlines.on_pause(now)
 
@@ -218,7 +221,8 @@ class LocalSocket:
             if connection.state == "closing" and now >= connection.drop_at:
                 self._drop(connection)
         for descriptor in self._deadlines.late(now):
-            if descriptor in self._connections:  # otherwise it was closed together with another one
+            # handling an earlier timeout in this loop may have closed this connection too
+            if descriptor in self._connections:
                 self._on_protocol_error(self._connections[descriptor], "it did not complete a message in time", now)
         if self._manager is None:
             return
@@ -271,7 +275,9 @@ class LocalSocket:
             self._make_room(connection, now)
 
     def _make_room(self, connection: _Connection, now: int) -> None:
-        """Make room for a program's connection. If no other user has more connections, the new one is closed."""
+        """Enforce the connection limit for programs by closing the oldest connection of the user who has the most. If
+        that is the new connection's user, close the new connection instead.
+        """
         programs = [other for other in self._connections.values() if not other.is_trusted and other.state != "closing"]
         if len(programs) > CONNECTIONS_MAX:
             top_uid = user_with_most(programs, connection, lambda _: 1)

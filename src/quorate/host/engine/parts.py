@@ -5,12 +5,14 @@ Otherwise IP would fragment it, and some networks lose IP fragments. On a path w
 smaller. A fragment consists of the byte "P", its index, the number of fragments, the packet's ID (the last eight bytes
 of its header), and then a slice of the encrypted packet.
 
-A fragment is not authenticated on its own, and cannot be, because released versions would not understand that. Senders
-without the key are kept out by other means. The engine keeps a fragment only if its packet ID matches the sender's
-current incarnation (the random ID of its engine's run), which cannot be guessed without seeing the traffic, and if no
-packet with that ID has arrived yet. The kept fragments are bounded in number, size and age, across all senders. A
-packet with a single forged byte is rejected as a whole, and the engine then resends its data in packets that need no
-fragmentation.
+Fragments are not authenticated individually, because released versions of quorate would not understand such fragments.
+These measures keep out senders that lack the key:
+
+- The packet ID contains part of the sender's incarnation (the random ID of its engine's run), which cannot be guessed
+  without seeing the traffic. A fragment is kept only if that part matches, and no packet with that ID has arrived yet.
+- The kept fragments are bounded in number, size and age, across all senders.
+- A packet with a single forged byte is rejected as a whole. The engine then resends its data in packets that need no
+  fragmentation.
 """
 
 from __future__ import annotations
@@ -22,13 +24,14 @@ from quorate.model.engine import wire
 from quorate.model.ids import SECOND
 
 MAGIC = b"P"
-# includes the last bytes of the incarnation, so that leftovers of an earlier run belong to a different packet
+# A packet ID includes the last bytes of the incarnation, so that fragments from an earlier run belong to a different
+# packet.
 _PACKET_ID_BYTES = 8
 _INCARNATION_SUFFIX_BYTES = 2
 _FRAGMENT_HEADER = struct.Struct(f">cBB{_PACKET_ID_BYTES}s")
 # enough for the largest packet in the smallest fragments; releases that do not measure the MTU accept 16
 _FRAGMENTS_MAX = 40
-INCOMPLETE_MAX = 64  # incomplete packets per sender; more than in a burst, because datagrams may be reordered
+INCOMPLETE_MAX = 64  # per sender; more than in a burst, because datagrams may be reordered
 BYTES_MAX = 4 * 1024 * 1024  # across all senders
 REASSEMBLY_TIMEOUT_NS = 2 * SECOND
 

@@ -169,8 +169,8 @@ class Rotation:
         )
 
     def reload(self, epochs: tuple[int, ...], live_peers: Collection[int], now: int) -> str:
-        """Apply the epochs of a reloaded key file, newest first. Return why the file is refused (the end of a
-        sentence), or "" on success.
+        """Apply the epochs of a reloaded key file, newest first. Return "" on success. Otherwise return why the file is
+        refused, as text that follows the file's path in a message.
         """
         if not set(epochs) & set(self.accepted_epochs):
             if not live_peers:  # no peer is in contact, so none can be lost

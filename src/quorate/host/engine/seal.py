@@ -9,8 +9,9 @@ packet is also fresh, and admits an incarnation once it has proved to be live.
 During a key rotation, several epochs are accepted and one is used for sending (`host/engine/rotation` decides which).
 Sequence numbers continue across epochs.
 
-Bounds: keys are cached for at most 64 unverified incarnations, and at most 200 keys are derived per second, so packets
-with made-up incarnations cost little. Beyond that rate they are dropped without decryption.
+Packets with made-up incarnations must cost little. Keys are therefore cached for at most 64 incarnations that are not
+admitted yet, and at most 200 keys are derived per second. Beyond that rate, packets that need a new key are dropped
+without decryption.
 """
 
 from __future__ import annotations
@@ -37,8 +38,8 @@ _CipherKey = tuple[int, int, int]  # source, incarnation, key epoch
 
 
 class DecryptionError(Exception):
-    """A packet is damaged, or was not sealed with this cluster's key. `code` is the code for the Diagnosis, or "" if
-    none should be reported.
+    """A packet is damaged, or was not sealed with this cluster's key. `code` names the link problem to report, and is
+    "" if none should be reported.
     """
 
     def __init__(self, code: str) -> None:
@@ -60,7 +61,7 @@ class PacketCipher:
         self._send_epoch = auth_keys[0].epoch
         self._sequences: dict[int, int] = {}  # the last sequence number sent, by link number
         self._admitted_ciphers: dict[_CipherKey, AESGCM] = {}
-        self._incarnations: dict[int, int] = {}  # the admitted incarnation of each peer
+        self._incarnations: dict[int, int] = {}  # by peer
         # ciphers of incarnations that are not admitted yet, least recently used first
         self._unverified_ciphers: OrderedDict[_CipherKey, AESGCM] = OrderedDict()
         self._second = -1  # the second in which `_derived_count` keys were derived

@@ -59,7 +59,8 @@ async def ping_addresses(addresses: Collection[str]) -> set[str]:
 class AbsentNodeWatch:
     """Checks whether the machines of absent nodes still respond on the network.
 
-    It runs in the manager's event loop. `on_event` must be called with the engine's events.
+    It runs in the manager's event loop. `on_event` must be called with the engine's events. `post` receives the updates
+    of the node attribute.
     """
 
     def __init__(

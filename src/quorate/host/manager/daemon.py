@@ -1,32 +1,26 @@
 """The manager process, `quorated`, which does the work of Pacemaker's daemons.
 
-It is an asyncio loop that passes events to the I/O-free state machine `Manager` (the core, `core/manager`) and executes
-the effects (I/O requests) that the core returns. It uses asyncio because it waits for agents (processes, D-Bus) and
-many clients at once, and nothing here has to be as punctual as a heartbeat. Slow work happens elsewhere: fsync in the
-storage thread, scheduling in the worker process, and heartbeats and membership in the engine process.
+It is an asyncio loop around the core, the I/O-free state machine `Manager` (`core/manager`). The loop queues events and
+passes them to the core one at a time. It executes the effects (I/O requests) that the core returns in order, before the
+next event.
 
-Terms:
-- engine: the process that provides views (membership lists) and ordered messages: quorate's own, or Corosync.
-- feeder: the process that keeps the watchdog from resetting the node. Its terms are the conditions under which it may
-  do so.
-- arbiter: an external tie-breaker, such as a quorum disk or a witness.
-- guard: a wrapper that disables an optional part of this process, such as alerts, after an internal error in that part.
-- local check: a check of this node whose result is published as a node attribute. Its `forget` makes it publish the
-  result again.
-- facts: what a restarted manager must know about the previous one. They are kept in the run directory.
-- promise: this node's stored commitment to accept nothing from an older epoch of the replicated log, like Raft's
-  current term. The promise table is a different thing: it records the nodes' promises to self-fence.
-- fork: a saved configuration that the cluster did not choose after a split.
+It uses asyncio because it waits for agents (processes, D-Bus) and many clients at once, and nothing here has to be as
+punctual as a heartbeat. Slow work happens elsewhere: fsync in the storage thread, and scheduling in the worker process.
+Heartbeats, views (membership lists) and ordered messages come from the engine process, which is quorate's own or runs
+on Corosync.
 
 The loop updates a liveness timestamp in shared memory every 250 ms. If it stalls for too long, the engine reports the
 manager as absent and the supervisor (the node's parent process) kills it. No iteration of the loop takes longer than
 250 ms unless a single event does, and `BusyHeartbeat` updates the timestamp during such an event.
 
-Events are queued and handled one at a time. The effects of an event are executed in order, before the next event.
+Exit codes:
 
-Exit codes: 0 the node has left the cluster (the whole stack may stop), 1 this manager cannot continue (the supervisor
-restarts it), 3 the node has left but services may still be running, 70 internal error, 75 the node had to self-fence
-but is still up, 78 configuration error.
+- 0: the node has left the cluster, and the whole stack may stop.
+- 1: this manager cannot continue, and the supervisor restarts it.
+- 3: the node has left, but services may still be running.
+- 70: internal error.
+- 75: the node had to self-fence but is still up.
+- 78: configuration error.
 """
 
 from __future__ import annotations
@@ -135,8 +129,11 @@ class Daemon:
         checks: Iterable[LocalCheck] = (),
         guards: Guards | None = None,
     ) -> None:
-        """Set up the daemon. `checks` are the local checks that belong to the agent runner; `make_agents` may still add
-        to them.
+        """Set up the daemon.
+
+        `checks` are the agent runner's checks of this node, whose results are published as node attributes.
+        `make_agents` may still add to them. Each of the `guards` disables one optional part of this process, such as
+        alerts, after an internal error in that part.
         """
         self._machine = machine
         self._recorder: Recorder | None = None
@@ -156,6 +153,7 @@ class Daemon:
         self._loop_timer: asyncio.TimerHandle | None = None
         self._loop_timer_at = 0
         self._member_bitmap = 0  # bitmap of the current members, one bit per node in the order of the settings
+        # what a restarted manager must know about the previous one
         self._facts_file = paths.run / "manager.facts"
         self._unsaved_facts: bytes | None = None
         self._network_problems = NetworkProblems()
@@ -164,8 +162,10 @@ class Daemon:
         self._liveness_writer = StampWriter(paths.stamp, clock.now())
         history = History(paths.state / HISTORY)
         self._storage_writer = Writer(store, self._post_from_thread, self._report_from_thread, history)
+        # reports forks: saved configurations that the cluster did not choose after a split
         self._lost_changes = LostChangesCheck(paths.state / "cib" / FORKS_DIRECTORY, self.post)
         self._agents = make_agents(self._loop, self.post)
+        # arbiters are external tie-breakers, such as a quorum disk or a witness
         self._arbiters = ArbiterClient(local_settings.arbiters, lambda: node_context(local_settings, paths), self.post)
         crash_inputs = CrashInputStore(paths.state / "pengine", self._report_from_thread)
         self._scheduler = SchedulerClient(paths.worker_socket, self.post, self._report, save_input=crash_inputs.save)
@@ -187,6 +187,7 @@ class Daemon:
         self._icmp_refusals = IcmpRefusalListener(local_settings, self._receive_engine_event)
         # checks that this node resets when a fence device revokes its disk access
         self._disk_guard = DiskGuardCheck(self.post)
+        # the client of the process that keeps the watchdog from resetting the node
         self._feeder = FeederClient(paths, self.post)
         self._watchdog = WatchdogCheck(paths.run, self.post) if local_settings.watchdog.device else None
         self._run_directory = RunDirectoryCheck(paths.run, self.post, log.write)
@@ -275,8 +276,10 @@ class Daemon:
             await asyncio.to_thread(self._recorder.close)
 
     def _on_request(self, event: events.Event) -> None:
-        """Handle a request from the manager's socket. Answer tokens of alerts are verified here, because this layer may
-        read the key.
+        """Handle a request from the manager's socket.
+
+        A request that answers an alert carries a token. The token is verified here, because this layer may read the key
+        and the core may not.
         """
         result = self._alerts.screen_event(event)
         if isinstance(result, effects.Answer):
@@ -358,7 +361,7 @@ class Daemon:
         elif isinstance(event, group.ViewChanged):
             self._publish_view(event.view.members)
             for check in self._checks:
-                check.forget()
+                check.forget()  # the cluster may have lost the check's node attribute
         self._link_watch.on_event(event)
         self._absent_nodes.on_event(event)
         self.post(events.FromEngine(event=event))
@@ -426,8 +429,8 @@ class Daemon:
         self.post(events.StopRequested(at_once=self._stop_signal_count > 1, signal=stop_signal))
 
     def _perform_all(self, effect_list: list[effects.Effect]) -> None:
-        """Execute effects in order. If they self-fence the node, wait only briefly for log messages, which may hang on
-        a disk.
+        """Execute effects in order. If one of them self-fences the node, wait only briefly for the log messages among
+        them, because a write to the log may hang on a disk.
         """
         is_self_fencing = any(
             isinstance(effect, effects.StopNode) and effect.how in _SELF_FENCE_ACTIONS for effect in effect_list
@@ -451,19 +454,21 @@ class Daemon:
             case effects.Answer(answer=protocol.TroublesReply() as empty_reply):
                 problems = self._network_problems.current(clock.now())
                 self._ipc.answer(effect.client, msgspec.structs.replace(empty_reply, problems=problems))
-            # client numbers from here on belong to remote nodes
+            # client numbers at or above this value belong to remote nodes
             case effects.Answer() if effect.client >= remote.FIRST_CLIENT:
                 self._remote_connections().answer(effect.client, effect.answer)
             case effects.Answer():
                 self._ipc.answer(effect.client, effect.answer)
+            # A promise is this node's commitment to accept nothing from an older epoch of the replicated log, like
+            # Raft's current term.
             case effects.AppendJournal() | effects.SaveState() | effects.SavePromise() | effects.SaveFork():
                 self._storage_writer.put(effect)
                 # import the code for remote nodes before an upgrade replaces the files
                 if _may_configure_remotes(effect):
                     self._remote_connections()
-            case effects.SavePromiseTable():
+            case effects.SavePromiseTable():  # the nodes' promises to self-fence
                 self._storage_writer.put(effect)
-            case effects.SetFeederTerms():
+            case effects.SetFeederTerms():  # the conditions under which the watchdog may be fed
                 self._feeder.set_terms(effect.terms)
             case effects.RunAgent() if self._feeder.refuse_if_forbidden(effect):
                 pass

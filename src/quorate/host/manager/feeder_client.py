@@ -1,9 +1,9 @@
 """The manager daemon's side of the memory that it shares with the watchdog feeder, the process that keeps the watchdog
 from resetting this node.
 
-The manager writes the terms (the conditions under which the watchdog may be fed) and passes the feeder's reports to the
-core, its I/O-free state machine. Before each resource start, it checks against the terms and the node's lease renewals
-that the start is allowed.
+The manager writes the feeder's terms: the conditions under which the watchdog may be fed. It passes the feeder's
+reports to the core, its I/O-free state machine. Before each resource start, it uses the terms and the node's lease
+renewals to check that the start is allowed.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renew
 
 
 class FeederClient:
-    """The manager's client of the watchdog feeder. It is idle until the core sets terms, which happens only with a
-    watchdog or an arbiter.
+    """The manager's client of the watchdog feeder. It is idle until the core sets terms, which happens only if the
+    cluster has a watchdog or an arbiter (an external tie-breaker).
     """
 
     def __init__(self, places: Places, post: Callable[[events.Outer], None]) -> None:
@@ -46,8 +46,8 @@ class FeederClient:
             self._post(events.FeederReported(report=state.report))
 
     def refuse_if_forbidden(self, effect: effects.RunAgent) -> bool:
-        """Return whether the agent must not be run. In that case the core gets a refusal event instead of the agent's
-        exit.
+        """Refuse a resource start that is not allowed now, and return whether it was refused. In that case the core
+        gets a refusal event instead of the agent's exit.
         """
         if self._terms is None or not is_start(effect):
             return False

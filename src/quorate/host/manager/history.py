@@ -1,15 +1,12 @@
-"""The long-term history of the configuration. It keeps everything that the manager stored as its state for months,
-whereas the state directory keeps only ten generations.
+"""The long-term history of the configuration. It covers months, whereas the state directory keeps only ten generations.
 
-Terms:
-- record: either a whole configuration (`HistorySnapshot`) or one change (`HistoryStep`).
-- lineage: a stretch of the replicated log, comparable to a Raft term.
-- position: a point in a lineage.
-- fork: a configuration that the cluster did not choose after a split.
+A history file is a series of records. Each is either a whole configuration (`HistorySnapshot`) or one change
+(`HistoryStep`). Records are identified by their position in a lineage, which is a stretch of the replicated log
+comparable to a Raft term.
 
-The storage thread writes the history after the state itself is durable. Nothing here is flushed, because after a power
-failure the next start stores the whole configuration again. The history is bounded by the total size and by the age of
-each file. The newest file is always kept.
+The storage thread writes the history after the manager's state is durable. Nothing here is flushed, because after a
+power failure the next start stores the whole configuration again. The history is bounded by the total size and by the
+age of each file. The newest file is always kept.
 """
 
 from __future__ import annotations
@@ -58,7 +55,8 @@ class History:
     def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
         """Add a whole configuration to the history, unless the history already ends with it.
 
-        `document` is the CIB as it is stored, with status and lineages.
+        `document` is the CIB as it is stored, with status and lineages. A fork is a configuration that the cluster did
+        not choose after a split.
         """
         if self._file is None:
             self._open()

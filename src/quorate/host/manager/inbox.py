@@ -20,8 +20,10 @@ class Inbox:
 
     def __init__(self) -> None:
         self._cluster_events: deque[events.Outer] = deque()
-        self._requests: dict[str, deque[events.Asked]] = {}  # by requester; the first is served next
-        self._requesters: dict[int, str] = {}  # the requester of each client that has pending requests
+        # by requester (see `requester_of`); the first is served next
+        self._requests: dict[str, deque[events.Asked]] = {}
+        # the requester (a user or a remote node) of each client that has pending requests
+        self._requesters: dict[int, str] = {}
         self._pending_counts: Counter[int] = Counter()  # the number of pending requests, by client
         self._deferred_disconnects: dict[
             int, events.ClientGone
@@ -77,8 +79,8 @@ class Inbox:
 
 
 def requester_of(event: events.Asked) -> str:
-    """Return the key under which a request is queued. All users of a remote node share one key, because its root can
-    name any user.
+    """Return the key under which a request is queued. All users of a remote node share one key, because root on that
+    node can claim to be any user.
     """
     return remote_requester(event.remote) if event.remote else f"user {event.user}"
 

@@ -1,9 +1,11 @@
-"""The network problems that the manager daemon has noticed recently, for `quorate doctor` and the cluster status: the
-newest for each kind, peer and link.
+"""The network problems that the manager daemon has noticed recently, for `quorate doctor` and the cluster status. Only
+the newest is kept for each kind, peer and link.
 
-The problems are collected from log reports, by their codes. The engine (the membership and messaging process) repeats a
-diagnosis (`wire-...`) every ten seconds while its cause lasts, so one that is not repeated has ended. The cause of a
-silent link (`cause-...`) is reported once, and holds until the link is up or another cause is found.
+The problems are collected from log reports, by their codes:
+
+- `wire-...` is a diagnosis by the engine (the membership and messaging process). The engine repeats it every ten
+  seconds while the problem lasts, so a problem that is not reported again has ended.
+- `cause-...` says why a link is silent. It is reported once, and holds until the link is up or another cause is found.
 """
 
 from __future__ import annotations
@@ -22,7 +24,9 @@ from .own_attributes import OwnAttribute
 DIAGNOSIS_LIFETIME_NS = 25 * SECOND  # a diagnosis expires after it has missed two repetitions
 PROBLEMS_MAX = 64
 
-_Key = tuple[str, str, str]  # subject, peer, link
+# (subject, peer, link). The subject is a `wire-...` code, "cause" for any `cause-...` code, or "own" if another machine
+# uses this node's address.
+_Key = tuple[str, str, str]
 
 
 class NetworkProblems:
@@ -44,6 +48,7 @@ class NetworkProblems:
             self._problems.pop(("cause", peer, link), None)
             self._forget((f"wire-{link_faults.NOT_OPEN}", "", link))
         elif code == group.MTU_RESTORED:
+            # "ended" is the code of the diagnosis that no longer applies
             self._forget((f"wire-{fields['ended']}", peer, link))
         elif code == "address-single":  # this node's address is no longer used by another machine
             self._problems.pop(("own", "", link), None)
@@ -96,7 +101,9 @@ class LinkFaultsReport:
         self._attribute = OwnAttribute(link_faults.ATTRIBUTE, post, private=True)
         self._silent_until = (
             now + DIAGNOSIS_LIFETIME_NS
-        )  # A new manager knows no fault before the engine has repeated its diagnoses.
+        # A new manager knows no faults until the engine repeats its diagnoses, so it must not publish an empty list
+        # earlier.
+        )
 
     def forget(self) -> None:
         """Publish the attribute again at the next check, because the cluster may have lost it."""

@@ -1,16 +1,17 @@
 """Diagnoses why a heartbeat path (one link to one peer) is silent: probes the network when a link goes down, and logs
-the cause.
+the cause. It runs in the manager daemon and decides nothing.
 
-It runs in the manager daemon and decides nothing. The first probe runs one token timeout after the link went down (a
-peer that stops or restarts needs no diagnosis). It is repeated once a minute while the link is down, and only a new
-cause is logged. If this node receives from a peer that does not receive from it, the engine (the membership and
-messaging process) reports that repeatedly. Each probe then follows such a report, because nothing else shows that the
-fault has ended.
+The first probe runs one token timeout after the link went down, because a peer that stops or restarts needs no
+diagnosis. The probe is repeated once a minute while the link is down, and only a new cause is logged.
+
+A path may also be one-way: this node hears the peer, but the peer does not hear this node. The engine (the membership
+and messaging process) reports that repeatedly, but does not report its end. A one-way path is therefore probed only
+after such a report.
 
 This node's own addresses are checked for duplicates after startup and every five minutes, because a duplicate address
 can do harm for a long time before it is noticed.
 
-Bounds: four probes at a time, one per path. Each finishes within two seconds.
+At most four probes run at a time, one per path. Each finishes within two seconds.
 """
 
 from __future__ import annotations

@@ -76,7 +76,7 @@ class OwnAttribute:
 
 
 # The check of this node's watchdog. The other nodes rely on the watchdog, so they are notified if it could not be
-# armed. Until then they assume that it is armed, because it is armed moments after each start.
+# armed. Without such a notice they assume that it is armed, which normally happens moments after each start.
 
 
 ARMING_GRACE_NS = 10 * SECOND
@@ -106,10 +106,10 @@ class WatchdogCheck:
             self._attribute.publish("1")
 
 
-# The check that this node resets itself when a fence device revokes its disk access. The other nodes rely on that, so
-# they are notified if it does not. fence_scsi and fence_mpath leave a node running, with its IP addresses. Their script
-# for the watchdog daemon notices that the node's key is gone, and the daemon then resets the machine. The check looks
-# for that script once such a device is configured.
+# The check that this node resets itself when a fence device revokes its disk access. fence_scsi and fence_mpath leave a
+# node running, with its IP addresses. They come with a script for the watchdog daemon, which notices that the node's
+# key is gone and makes the daemon reset the machine. Once such a device is configured, the check looks for that script.
+# The other nodes rely on the reset, so they are notified if the script is missing.
 
 
 DISK_GUARD_INTERVAL_NS = 10 * SECOND
@@ -159,9 +159,8 @@ class DiskGuardCheck:
 
 
 # The check of this node's forks: saved copies of configuration changes that were lost here after a split. All nodes
-# warn about them until an operator has reviewed them. A note beside each fork records that; reviewing the fork updates
-# the note, even while no manager runs. The files are read in a thread, because a hanging disk must not block the
-# manager.
+# warn about a fork until an operator has reviewed it. The review is recorded in a note file beside the fork, even while
+# no manager runs. The notes are read in a thread, because a hanging disk must not block the manager.
 
 
 LOST_CHANGES_INTERVAL_NS = 2 * SECOND

@@ -44,8 +44,10 @@ _QUIET_SEVERITIES = frozenset({"debug", "info"})
 
 
 class Recorder:
-    """Records the manager's events in a ring of files. `report(severity, code, fields)` logs a message, and is also
-    called from the thread.
+    """Records the manager's events in a ring of files.
+
+    `report(severity, code, fields)` logs a message, and is also called from the writer thread. `guard` disables the
+    recording after an internal error.
     """
 
     def __init__(
@@ -60,7 +62,7 @@ class Recorder:
         self._report = report
         self._ring = _FileRing(directory)
         self._queue: deque[moments.HandledEvent | RecordingHeader] = deque()
-        self._is_full = False  # the current file is full, so a new one must begin
+        self._is_full = False
         self._is_stopped = False
         self._lock = threading.Lock()
         self._closing = threading.Event()

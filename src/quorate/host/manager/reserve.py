@@ -1,11 +1,11 @@
-"""Reserves disk space for the manager's state, for the time when the disk is full: a file holds blocks and releases
-them step by step, and empty files hold inodes.
+"""Reserves disk space so that the manager can still store its state when the disk is full. One file holds blocks and
+releases them step by step, and empty files hold inodes.
 
 Whatever fills a disk (logs, dumps) tends to fill it on all nodes at about the same time. A node that cannot store a
 change or a promise (its durable vote in the replication protocol) must leave the cluster. The reserve is enough for the
 little that a cluster must store to keep running and to fail over.
 
-What is written into the freed space (`storage`), and how a full disk is reported, is decided elsewhere.
+`storage` decides what is written into the freed space. Reporting a full disk is also done elsewhere.
 """
 
 from __future__ import annotations

@@ -216,7 +216,7 @@ class SchedulerClient:
             self._connection = None
 
 
-# Inputs on which the scheduler process died. It saves all other inputs itself, but could not save these.
+# Inputs on which the scheduler process died. That process saves all other inputs itself.
 
 
 KILLED_INPUTS_MAX = 8
@@ -231,7 +231,7 @@ class CrashInputStore:
         self._directory = directory
         self._report = report
         self._lock = threading.Lock()
-        self._unwritten: dict[Path, bytes] = {}  # not written yet, newest last
+        self._unwritten: dict[Path, bytes] = {}  # newest last
         self._is_writing = False
 
     def save(self, cib: bytes) -> str:

@@ -1,11 +1,12 @@
-"""Applies new settings in the manager daemon once the cluster has agreed on them (`Agreed`).
+"""Applies new settings in the manager daemon once the cluster has agreed on them.
 
 The settings are stored, and the components that were built from the previous ones are recreated. The core (the
-manager's state machine) notifies the engine (the membership and messaging process), and the node's other processes
-discover the change themselves (`supervisor/children`).
+manager's state machine) notifies the engine (the membership and messaging process). The node's other processes discover
+the change themselves (`supervisor/children`).
 
-quorate.toml is polled every few seconds. If it was edited, its content is passed to the core. The agreed settings from
-which it was last written are stored too, so a file that is only about to be rewritten does not count as edited.
+quorate.toml is polled every few seconds, and its content is passed to the core if it was edited. The file counts as
+edited if it differs from the stored settings from which it was last written. A file that is merely waiting to be
+rewritten therefore does not count.
 """
 
 from __future__ import annotations

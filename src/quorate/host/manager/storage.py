@@ -1,23 +1,27 @@
-"""The manager's persistent state: generations of the configuration, a journal of the changes since the latest
-generation, and the promised epoch.
+"""The manager's persistent state: generations (numbered copies of the whole CIB), a journal of the changes since the
+latest generation, and the promised epoch.
 
-Terms:
-- generation: a numbered copy of the whole CIB.
-- epoch: a number in the replication protocol that only grows, comparable to a Raft term number.
-- promise: this node's durable commitment to accept nothing from an older epoch, like Raft's current term.
-- lineage: a stretch of the replicated log, identified by an epoch. A position is a point in a lineage.
-- fork: a configuration that the cluster did not choose after a split.
-- promise table: a record of the nodes' promises to self-fence. It has nothing to do with the promise above.
+An epoch is a number in the replication protocol that only grows, like a Raft term. A node promises durably to accept
+nothing from an older epoch. A lineage is the stretch of the replicated log that an epoch identifies, and a position is
+a point in a lineage.
 
-The directory holds `cib-N.xml` (the CIB with a trailer of version and checksum), `journal-N` (the records since
-generation N), `promise`, `forks/` and `lock`. When a call returns, its data is durable. The data of an interrupted call
-is either complete or absent. A damaged generation is skipped in favour of the previous one, plus the journals that
-still follow from that. The damaged file is kept under another name and reported in `StoredState.report`.
+The directory holds:
+
+- `cib-N.xml`: generation N, with a trailer of version and checksum.
+- `journal-N`: the records since generation N.
+- `promise`: the promised epoch.
+- `forks/`: configurations that the cluster did not choose after a split.
+- `lock`: keeps other managers out.
+
+When a call returns, its data is durable. The data of an interrupted call is either complete or absent. If a generation
+is damaged, the previous one is loaded instead, with the journals that still follow from it. The damaged file is kept
+under another name and reported in `StoredState.report`.
 
 When to save, and what a position means, is decided elsewhere. Two rules of the replicated log apply here nevertheless:
-* A promise never decreases. If damage may have lost one, `PROMISE_GAP` is added to the highest known epoch. Skipping
-epochs is safe, because they only need to grow.
-* The loaded state is reported as part of a lineage only if every byte that belonged to that lineage is present.
+
+- A promise never decreases. If damage may have lost one, `PROMISE_GAP` is added to the highest known epoch. Skipping
+  epochs is safe, because they only need to grow.
+- The loaded state is reported as part of a lineage only if every byte that belonged to that lineage is present.
 """
 
 from __future__ import annotations
@@ -62,7 +66,7 @@ PROMISE_GAP = MAJORITY_STEP  # added when a promise may have been lost to damage
 _DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 
 
-PROMISE_TABLE_FILE = "self-fencing"
+PROMISE_TABLE_FILE = "self-fencing"  # the nodes' promises to self-fence; unrelated to the promised epoch
 
 
 class StorageError(Exception):
@@ -70,7 +74,7 @@ class StorageError(Exception):
 
 
 class Storage:
-    """The manager's state on disk. It is not thread-safe, so the driver uses it from one thread. Every method may raise
+    """The manager's state on disk. It is not thread-safe, so the daemon uses it from one thread. Every method may raise
     StorageError.
 
     `reserve_bytes` of disk space are reserved, and released when a write finds the disk full.
@@ -194,8 +198,8 @@ class Storage:
             self._position = Position(lineage, 0)
 
     def save_promise_table(self, data: bytes, *, binds_release: bool) -> None:
-        """Store the table of self-fencing promises. While `binds_release` is set, earlier releases refuse to use the
-        state directory.
+        """Store the table of the nodes' promises to self-fence. While `binds_release` is set, older releases of quorate
+        refuse to use the state directory.
         """
         try:
             if binds_release:
@@ -208,8 +212,8 @@ class Storage:
             raise _storage_error("write", self.directory.parent / state_format.FILE_NAME, error) from error
 
     def _read_promise_table(self) -> bytes:
-        """Return the stored table. If it is missing although this node has made a promise, return bytes that the core
-        rejects as invalid.
+        """Return the stored table of self-fencing promises. If it is missing although this node has made such a
+        promise, return bytes that the manager's state machine rejects as invalid.
         """
         return self._read(PROMISE_TABLE_FILE) or (b"missing" if state_format.is_bound(self.directory.parent) else b"")
 

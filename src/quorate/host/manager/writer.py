@@ -1,12 +1,12 @@
 """The manager's storage thread. It does all durable writes, in the order of the requests and outside the event loop.
 
 Requests that arrive during a flush are written together, and consecutive journal records share one fsync. Each request
-is answered with its own `Saved` event, which contains the error if the write failed. `history` writes the long-term
-history of the configuration in the same thread.
+is answered with its own `Saved` event, which contains the error if the write failed. The same thread also writes the
+long-term history of the configuration.
 
-A promise is this node's commitment to accept nothing from an older epoch (like Raft's current term). A lineage
-identifies one history of the configuration, and a fork is a configuration that the cluster did not choose after a
-split. See `storage` for details.
+A promise is this node's commitment to accept nothing from an older epoch (like Raft's current term). A lineage is a
+stretch of the replicated log, and a fork is a configuration that the cluster did not choose after a split. See
+`storage` for details.
 """
 
 from __future__ import annotations
@@ -46,7 +46,8 @@ class StateStore(Protocol):
     def save_fork(self, name: str, xml: bytes, note: bytes) -> Path: ...
 
     @property
-    def shortage(self) -> str: ...
+    def shortage(self) -> str:
+        """A message if the disk is full or nearly full, and "" otherwise."""
 
 
 class HistoryStore(Protocol):
@@ -58,7 +59,7 @@ class HistoryStore(Protocol):
 
 
 class _StateJob(msgspec.Struct, frozen=True):
-    key: int
+    key: int  # identifies the request in its `Saved` event
     promised: int
     position: Position
     xml: bytes
@@ -138,7 +139,8 @@ class Writer:
         except Exception as failure:  # whatever the cause, the data is not durable, and the manager must know
             error = str(failure) or type(failure).__name__
             self._report("error", "storage-failed", {"what": _describe_job(group[0]), "error": error})
-        # acknowledge the oldest last, so that all of them take effect together and one acknowledgement covers them
+        # Post the oldest job's event last, so that all jobs of the group take effect together and one acknowledgement
+        # covers them.
         for job in reversed(group):
             if isinstance(job, (_StateJob, effects.AppendJournal, effects.SavePromise, effects.SavePromiseTable)):
                 self._post(events.Saved(key=job.key, error=error, shortage=shortage))

@@ -2,8 +2,8 @@
 root.
 
 All responders within the timeout are returned, so a duplicate address shows as two MACs. The requests change no host's
-neighbour table: ARP sends a probe (RFC 5227), unless `source_address` is given because some machines ignore probes
-without a source address.
+neighbour table: by default, the ARP request is a probe without a source address (RFC 5227). Some machines ignore such
+probes, so the caller can give a `source_address`.
 """
 
 from __future__ import annotations

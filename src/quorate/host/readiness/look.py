@@ -1,8 +1,8 @@
 """Collects a node's facts about a set of services, for the readiness check: could this node start them?
 
-`python -m quorate.host.readiness.look` reads a request (`Look`) from standard input and writes a `Readiness` report. A
-`Candidate` is one service to check, and a `Fact` is one observation (kind, name, value, origin) that can be compared
-between nodes. A `PathFinder` collects the paths that a service uses. `say` creates a localized message.
+`python -m quorate.host.readiness.look` reads a request from standard input and writes a `Readiness` report. The request
+lists the candidates, which are the services to check. The report consists of facts: observations (kind, name, value,
+origin) that can be compared between nodes.
 
 The check changes nothing. It is a separate process with a low priority, so that it delays nothing else.
 """
@@ -45,7 +45,11 @@ OCF_BINARIES_FILE = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
 
 
 def collect_readiness(request: Look) -> Readiness:
-    """Collect the facts about the request's candidates. If `request.also` is set, collect only the items that it names."""
+    """Collect the facts about the request's candidates.
+
+    A follow-up request lists individual (kind, name) items per service in `request.also`. In that case, collect only
+    the facts about those items.
+    """
     started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
     # `marks` are the node's own names and addresses, which are expected to differ between nodes
     digester = FileDigester(request.salt, request.marks)
@@ -247,7 +251,7 @@ def main() -> int:
         os.nice(5)  # with a higher nice value it would get almost no CPU time on a busy node
     request = decode_msgpack(sys.stdin.buffer.read(), Look)
     facts = msgspec.to_builtins(collect_readiness(request), builtin_types=(bytes,))
-    # they include names of files that belong to a service's user
+    # the facts include file names that a service's user has chosen, which may not be valid UTF-8
     sys.stdout.buffer.write(msgspec.msgpack.encode(kernel.decode_names(facts)))
     return 0
 

@@ -82,8 +82,8 @@ def nics() -> tuple[Nic, ...]:
 
 
 def port_facts(listeners: Sequence[Socket], programs: Collection[str], pids: Collection[int]) -> Iterator[Fact]:
-    """Yield a `serves` fact for each port of the service, identified by its processes or programs, and a `taken` fact
-    for every port in use.
+    """Yield a `serves` fact for each port of the service, and a `taken` fact for every port in use. The service's ports
+    are recognized by its PIDs or, if there are none, by its programs.
     """
     service_programs = () if pids else [program for program in programs if not _INTERPRETERS.search(program)]
     for listener in listeners:
@@ -155,6 +155,7 @@ def address_facts(agent: str, parameters: Mapping[str, str], interfaces: Sequenc
                 and local_address.network.prefixlen < local_address.max_prefixlen
             ):
                 matches.append((interface, str(local_address.network)))
+    # these facts give the subnet of the virtual IP, and the link state and MTU of its NIC
     yield Fact("network-of", str(address), matches[0][1] if matches else "", "ip")
     if matches:
         yield Fact("link-of", str(address), "up" if any(interface.is_up for interface, _ in matches) else "down", "ip")

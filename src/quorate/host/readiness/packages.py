@@ -17,9 +17,9 @@ import msgspec
 from quorate.checks.programs import output
 from quorate.model.readiness import Fact
 
-_QUERY_PATHS_MAX = 1000  # paths in one call
+_QUERY_PATHS_MAX = 1000
 _CHECKED_MAX = 12  # packages that are verified, and paths that are looked up with rpm
-_DEPTH_MAX = 4  # levels of dependencies that are followed
+_DEPTH_MAX = 4
 _IGNORED_DIRECTORIES = (
     "/usr/share/doc",
     "/usr/share/man",
@@ -60,7 +60,7 @@ def list_installed() -> Mapping[str, Package]:
 
 
 def _dependency_names(text: str) -> tuple[str, ...]:
-    """Return the package names in a dependency field, including all alternatives. Those that are not installed are
+    """Return the package names in a dependency field, including all alternatives. Packages that are not installed are
     filtered out later.
     """
     return tuple(

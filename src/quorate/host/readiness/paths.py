@@ -1,8 +1,9 @@
 """Finds the files and directories that a service needs, and collects readiness facts about them.
 
 A `Fact` is one observation: its kind, the path, its value, and the parameter or file that names the path. The facts
-here are each path's type, mode and owner, and a digest of its text without comments, secrets and node-specific names.
-The readiness check compares them between nodes to find out whether a node could start the service.
+here are each path's type, mode and owner, and a digest of its text. The digest leaves out comments, secrets and
+node-specific names. The readiness check compares the facts between nodes to find out whether a node could start the
+service.
 """
 
 from __future__ import annotations
@@ -265,7 +266,7 @@ class FileDigester:
 
 
 def path_facts(path: str, named_by: str, digester: FileDigester, *, in_detail: bool = False) -> Iterator[Fact]:
-    """Yield the facts about one path. With `in_detail`, the content has a digest per line."""
+    """Yield the facts about one path."""
     kind = file_type(path)
     yield Fact("path", path, kind, named_by)
     if not kind:
@@ -313,10 +314,11 @@ def _pem_facts(path: str, text: str, named_by: str, digester: FileDigester) -> I
             yield Fact("certificate", path, "damaged", named_by)
         else:
             yield Fact("certificate", path, str(not_after), named_by)
+            # the start of the validity period; the "certificate" fact has its end
             yield Fact("certificate-from", path, str(not_before), named_by)
             names = {name.lower() for entry in alternative_names for name in entry.get_values_for_type(x509.DNSName)}
             yield Fact(
-                "certificate-for",
+                "certificate-for",  # the DNS names that it covers
                 path,
                 " ".join(sorted(name for name in names if not digester.is_node_specific(name))),
                 named_by,
@@ -326,7 +328,7 @@ def _pem_facts(path: str, text: str, named_by: str, digester: FileDigester) -> I
 def all_facts(path_finder: PathFinder, disks: Sequence[str], digester: FileDigester) -> Iterator[Fact]:
     """Yield the facts about all paths that a service needs.
 
-    `disks` are the mount points of the cluster's file systems. Their content moves with the service, so it is skipped.
+    The content of the cluster's file systems moves with the service, so it is skipped.
     """
     for path, origin in path_finder.paths.items():
         if path in disks:

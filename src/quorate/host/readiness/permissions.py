@@ -31,8 +31,8 @@ _RULES_MAX = 500
 
 
 def firewall_facts() -> Iterator[Fact]:
-    """Yield the rules for incoming packets, one per line and without counters. Sets are not read, because programs fill
-    them at run time.
+    """Yield the firewall rules for incoming packets, one per line and without counters. Named sets are not read,
+    because programs fill them at run time.
     """
     if shutil.which("nft"):
         rules = list(_nftables_input_rules(output(["nft", "list", "ruleset"])))
@@ -150,7 +150,7 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
         )
         yield Fact("groups-of", name, " ".join(group_names))
         if _has_expired(name):
-            yield Fact("account-ended", name, "ended")
+            yield Fact("account-ended", name, "ended")  # the account has expired
 
 
 def _has_expired(name: str) -> bool:

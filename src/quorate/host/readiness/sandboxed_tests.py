@@ -1,8 +1,8 @@
 """Decides which programs the readiness check (could this node start a service?) runs, and as which user: `ldd`, the
 agent's `validate-all`, and the service's own configuration test.
 
-All of them run in a sandbox, never directly on the machine. A `Candidate` is the service to check. Each result is a
-`Fact`, an observation that is compared between nodes; a check that cannot be run safely yields a message (`Said`)
+All of them run in a sandbox, never directly on the machine. The candidate is the service to check. Each result is a
+`Fact`, an observation that is compared between nodes. A check that cannot be run safely yields a message (`Said`)
 instead.
 """
 
@@ -117,8 +117,10 @@ def _config_test_command(candidate: Candidate) -> tuple[str, ...] | None:
 
 _USER_PARAMETERS = ("user", "runas", "run_as", "run_as_user", "username")
 _USER_DEFAULTS = {"pgsql": "postgres", "mysql": "mysql", "mariadb": "mysql"}
-_START_AS_ROOT = ("nginx", "apache", "haproxy")  # they read their configuration before they switch users
-# The `validate-all` of these agents of resource-agents needs root, and does not load the service's configuration as root.
+# these services read their configuration before they switch users
+_START_AS_ROOT = ("nginx", "apache", "haproxy")
+# Agents from the resource-agents package whose `validate-all` needs root, but does not load the service's configuration
+# as root.
 _LOAD_NO_CONFIGURATION = ("anything", "pgsql", "mysql", "mariadb", "galera", "redis")
 _DEFAULT_CONFIGURATION = {
     "nginx": ("/etc/nginx/nginx.conf",),
@@ -150,8 +152,8 @@ def library_facts(candidate: Candidate, programs: Iterable[str], libraries: list
     """Yield the libraries that the programs lack, and add those that they load to `libraries`. Also yield a message for
     each skipped check.
 
-    ldd(1) may execute code from the file and loads its libraries, so it runs without root privileges whenever that is
-    enough.
+    ldd(1) may execute code from the program and loads its libraries. It therefore runs without root privileges whenever
+    that is enough.
     """
     for program in filter(_is_elf, programs):
         try:
@@ -168,7 +170,7 @@ def library_facts(candidate: Candidate, programs: Iterable[str], libraries: list
 
 
 def _ldd_as_root(candidate: Candidate, program: str, text: str) -> str:
-    """Run ldd again as root if the service runs as root. Otherwise return the previous output, `text`."""
+    """Run ldd again as root if the service runs as root. Otherwise return the previous output."""
     if service_user(candidate):
         return text
     return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(text)), sandbox=Sandbox()).out
@@ -226,6 +228,7 @@ def validation_facts(
     try:
         environ = {"PATH": candidate.environment.get("PATH", ""), "LC_ALL": "C"}
         result = run(test_command, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=CHECK_TIMEOUT_SECONDS)
+        # the result of the service's own configuration test
         yield Fact("test-says", " ".join(test_command), _format_result(result.code, result.out))
     except NotChecked as refusal:
         yield refusal.reason
@@ -263,6 +266,7 @@ def _validate(candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, .
         result = run(argv, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=CHECK_TIMEOUT_SECONDS)
         if result.code != 0:
             raise
+    # the result of `validate-all`
     yield Fact("agent-says", candidate.agent, _format_result(result.code, result.out))
     if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
         # a "made" fact is a directory that the agent created in the sandbox

@@ -1,9 +1,10 @@
 """The manager daemon's side of the connections to remote nodes (as in Pacemaker Remote). It executes the effects
 `CallRemote` (connect), `ToRemote` (send) and `HangUp` (disconnect) that the manager's state machine requests.
 
-Commands that run on a remote node are clients of this manager, like those on its local socket; their requests arrive as
-`remote.Question`. They may not send every request, because a remote node is not a member (`core/remotes/rights`). If an
-action has secret parameters (`lrm://`), their values are sent to the remote node before the action.
+Commands that run on a remote node are clients of this manager, like those on its local socket. Their requests arrive as
+`remote.Question`. Only some requests are allowed, because a remote node is not a member (`core/remotes/rights`).
+
+If an action has secret parameters (`lrm://`), their values are sent to the remote node before the action.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ class Calls:
     """The manager's connections to remote nodes. Create it inside the running event loop.
 
     `post` delivers events to the manager. `wait_until_handled` waits until the manager has handled a remote node's
-    messages. This flow control makes them take turns with all other events, however many there are.
+    messages. Nothing more is read from that node meanwhile, so it cannot crowd out other events, however much it sends.
     """
 
     def __init__(

@@ -55,8 +55,8 @@ _ALARM_POLL_S = 1.0  # asyncio's clock stops while the machine is suspended
 
 
 class LoopTimers:
-    """Named timers on the event loop. `on_due` is called with the name of each due timer, never from inside a method
-    call.
+    """Named timers on the event loop. `on_due` is called with the name of each due timer. It is called only from the
+    loop, never from inside a method such as `set`.
     """
 
     def __init__(self, on_due: Callable[[str], None]) -> None:
@@ -93,7 +93,7 @@ class LoopTimers:
 KEY_FILE = "/etc/quorate/remotekey"
 RUN_DIR = "/run/quorate"
 SOCKET = "manager.sock"  # where commands expect the cluster's socket
-UNAUTHENTICATED_MAX = 16  # connections
+UNAUTHENTICATED_MAX = 16
 _KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
 _CHECK_INTERVAL_S = 5.0  # time between checks for stuck clients
 _RC_DISCONNECTED = 102
@@ -244,8 +244,8 @@ class Daemon:
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Accept a connection.
 
-        If too many are unauthenticated, the address with the most loses its oldest. A client that connects and stays
-        silent therefore cannot lock out a cluster node.
+        If too many connections are unauthenticated, close the oldest one of the address that has the most. A client
+        that connects and stays silent therefore cannot lock out a cluster node.
         """
         unauthenticated = {task: address for task, address in self._connection_tasks.items() if address}
         if len(unauthenticated) >= UNAUTHENTICATED_MAX:
@@ -317,7 +317,7 @@ class Daemon:
                 self._ipc.answer(message.client, message.answer)
             case remote.Secrets():
                 try:
-                    # ordered by the connection, not by the nodes' clocks
+                    # the order of arrival decides which value is newer, not the nodes' clocks
                     self._secrets.overwrite(message.secrets)
                 except SecretError as error:
                     self._log.write("error", "remote-values", {"error": str(error)})

@@ -51,11 +51,12 @@ def _secret(key: AuthKey) -> handshake.Secret:
     return handshake.Secret(key.secret, key.epoch)
 
 
-# a running machine accepts at once, however busy it is; a short timeout soon reaches one that comes back
+# A running machine accepts at once, however busy it is. With a short timeout, a machine that comes back is reached
+# soon.
 CONNECT_TIMEOUT_S = 2.0
 GREETING_S = 5.0  # the time allowed for the handshake, and for the first message after it
 GREETING_BYTES_MAX = 64 * 1024  # the size limit of that first message
-KEEPALIVE_S = 1.0  # time between keepalives
+KEEPALIVE_S = 1.0
 IDLE_TIMEOUT_S = 5.0  # after this much silence the peer is considered lost
 FRAME_BYTES_MAX = protocol.FRAME_BYTES_MAX + 4096  # a command's answer is the longest message
 UNSENT_BYTES_MAX = 2 * FRAME_BYTES_MAX  # data that the peer has not read yet

@@ -1,8 +1,7 @@
 """Kills what is left of a service (a resource's processes) after its agent has reported a successful stop.
 
 `core/leftovers.py` decides which processes belong to the service. This module decides when they get which signal. A
-`Survey` is a snapshot of the service's live processes, by PID. A main process is one that an agent's action left
-running and whose parent is not part of the service.
+main process is one that an agent's action left running and whose parent is not part of the service.
 """
 
 from __future__ import annotations
@@ -21,10 +20,12 @@ from .survey import USER_SWITCH_PROGRAMS, LiveProcess, Survey
 
 GRACE_S = 0.2  # for processes that are already exiting
 SHORT_KILL_DELAY_S = 2.0  # between SIGTERM and SIGKILL, for a process that has nothing to save
-TERM_SHARE = 2 / 3  # share of the stop's remaining time between SIGTERM and SIGKILL, for all other processes
+# for all other processes, SIGKILL is sent after this fraction of the stop's remaining time
+TERM_SHARE = 2 / 3
 POLL_S = 0.05
 POLL_S_MAX = 0.5
-# minimum time, even if the agent used its whole timeout, because a failed stop gets the node fenced
+# The cleanup gets at least this long, even if the agent used its whole timeout, because a failed stop gets the node
+# fenced.
 TIME_LIMIT_MIN_S = 1.0
 AFTER_SIGKILL_S = 0.3  # minimum time between sending SIGKILL to all and failing the stop
 LISTED_PROCESSES_MAX = 10
@@ -41,8 +42,8 @@ class CleanupResult(msgspec.Struct, frozen=True, kw_only=True):
 class ProcessCleanup:
     """Kills the remaining processes of one service, and calls `on_done` once.
 
-    - `find` returns the service's processes, given those that were seen earlier. `describe` returns the facts about
-      them.
+    - `find` returns the service's live processes by PID, given those that were seen earlier.
+    - `describe` returns the facts that decide whether those processes belong to the service.
     - `own_programs` are the names of the service's own programs.
     - `worker_programs` are the programs of main processes that had died before the stop. A remaining process that runs
       one of them is taken to have nothing to save.
@@ -67,7 +68,7 @@ class ProcessCleanup:
         self._to_kill: dict[ProcessKey, Process] = {}
         self._to_leave: dict[ProcessKey, Process] = {}
         self._found_at: dict[ProcessKey, float] = {}
-        self._terminated: set[Process] = set()  # the processes that have been sent SIGTERM
+        self._terminated: set[Process] = set()
         self._first_classified_at: float | None = None
         self._killed_at: float | None = None  # the first round in which all processes got SIGKILL
 
@@ -109,7 +110,9 @@ class ProcessCleanup:
         )
 
     def _is_ambiguous(self, live_processes: Survey) -> bool:
-        """Return whether several main processes live and none has exited. The agent may have signalled one without waiting for it."""
+        """Return whether there are several main processes and none has exited yet. The agent may have signalled one of
+        them without waiting for it.
+        """
         main_processes = [process for process in self._describe(live_processes) if process.is_main]
         return len(main_processes) > 1 and not any(main.has_exited for main in main_processes)
 
@@ -140,7 +143,7 @@ class ProcessCleanup:
         process, found_at = entry.process, self._found_at[entry.process.key]
         is_newcomer = (
             found_at != self._first_classified_at
-        )  # perhaps a step of the shutdown, such as a script that saves data
+        )  # a process that appeared later may be a step of the shutdown, such as a script that saves data
         has_nothing_to_save = entry.stat.ignores_sigterm or process.program in self._worker_programs
         if elapsed >= self._limit_s * TERM_SHARE or (has_nothing_to_save and elapsed >= found_at + SHORT_KILL_DELAY_S):
             process.send_signal(signal.SIGKILL)

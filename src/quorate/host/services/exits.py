@@ -1,9 +1,11 @@
 """Selects the processes of a service (a resource) that the kernel watches, and reports their exits and what they mean
 for the service.
 
-A main process is one that an agent's action left running and whose parent is not part of the service. In this file, a
-supervisor is a watched ancestor of a process within the same service, not quorate's own supervisor. Watching is
-optional: after an internal error it is disabled, and methods marked `@guarded(x)` then return x.
+A main process is one that an agent's action left running and whose parent is not part of the service. A process's
+supervisors are its watched ancestors within the same service; they are unrelated to quorate's own supervisor. An exit
+is benign if the service keeps running.
+
+Watching is optional: after an internal error it is disabled, and methods marked `@guarded(x)` then return x.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from .processes import Process, chain_below, children, read_process, ticks_ago
 from .watching import KernelWatch
 
 BENIGN_EXITS_MAX = 3  # after this many benign exits below a main process, only the main processes are watched
-WATCHED_MAX = 16  # the oldest main processes per service; each costs descriptors, and the manager has only 1024
+WATCHED_MAX = 16  # per service, oldest first; each costs descriptors, and the manager has only 1024
 NOTICE_DELAY_S = 1.0  # a supervisor may fork again before this manager notices its child's exit
 
 
@@ -57,8 +59,8 @@ class ExitWatch:
 
     @guarded(None)
     def watch(self, service: str, main_processes: Iterable[Process], group: Path | None) -> None:
-        """Watch the main processes of a service and, below each, the chain of processes that are the only child of
-        their parent.
+        """Watch the main processes of a service. Below each, also watch its only child, that child's only child, and so
+        on.
         """
         oldest_mains = sorted(main_processes, key=lambda main: (main.start_ticks, main.pid))[:WATCHED_MAX]
         # true for a service such as a script that starts one program after another
@@ -106,7 +108,7 @@ class ExitWatch:
 
     @guarded(None)
     def on_survived(self, service: str) -> None:
-        """Record that a service still runs in spite of its events."""
+        """Record that a service still runs although an exit was reported for it."""
         if service in self._changed_services and any(chain[0].is_alive() for chain in self._chains.get(service, ())):
             self._benign_exits[service] += 1
         self._changed_services.discard(service)

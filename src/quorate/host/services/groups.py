@@ -15,7 +15,7 @@ from pathlib import Path
 
 from quorate.base import directories, kernel
 
-RUN_DIRECTORY = Path("/run/quorate")  # unless the settings name another
+RUN_DIRECTORY = Path("/run/quorate")
 SERVICES_DIRECTORY = "services"
 PROCESSES_MAX = 2000  # processes read per group
 _BYTES_MAX = 16 * PROCESSES_MAX

@@ -2,14 +2,15 @@
 processes remain.
 
 Usage: `python -IBS keeper_program.py GROUP RECORD AGENT ACTION`. The keeper enters the service's control group GROUP
-("" if there is none). Every process that is orphaned while the agent runs becomes the keeper's child (`man 2
-PR_SET_CHILD_SUBREAPER`). When the agent has exited, these children are the service's main processes.
+("" if there is none). Every process that is orphaned while the agent runs becomes the keeper's child
+(`man 2 PR_SET_CHILD_SUBREAPER`). When the agent has exited, these children are the service's main processes.
 
 Some agents start their service with `su`, which puts it into a login session. At shutdown, systemd stops sessions
-before the cluster can stop anything, so the keeper moves such processes into the service's group. An empty session
-closes, and logind then removes the user's shared memory, semaphores, /run/user/UID and user manager (logind.conf(5)).
-The keeper therefore leaves a holder in the session: this program with `--hold-session`, which sleeps as long as the
-service runs.
+before the cluster can stop anything, so the keeper moves such processes into the service's group.
+
+That move would leave the session empty. An empty session closes, and logind then removes the user's shared memory,
+semaphores, /run/user/UID and user manager (logind.conf(5)). To keep the session open, the keeper starts a holder in it.
+The holder is this program with `--hold-session`, and sleeps as long as the service runs.
 
 The keeper exits the same way as the agent. The file RECORD then lists the remaining processes, or says why the agent
 could not be executed. If the keeper is killed with its process group, it leaves no record, and whatever the agent has
@@ -159,8 +160,8 @@ def start_holder(session: str, group: str) -> bool:
 def spawn_holder(events_file: str) -> tuple[int, int]:
     """Start a holder. Return its PID and a pipe to which it writes when it is ready. Raises OSError.
 
-    It gets the service's group as an open file instead of an argument, because agents search command lines for the
-    names of their services. It gets none of the agent's variables, which may contain passwords.
+    The holder gets the service's group as an open file instead of an argument, because agents search command lines for
+    the names of their services. It gets none of the agent's variables, which may contain passwords.
     """
     command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1], HOLD_OPTION]
     environment = {
@@ -189,8 +190,11 @@ def spawn_holder(events_file: str) -> tuple[int, int]:
 
 
 def find_holders(user_slice: str, events_file: str) -> list[int]:
-    """Return the holders of a service in the sessions of one user. They would pile up while something that outlives each stop keeps the
-    service's group populated."""
+    """Return the PIDs of a service's holders in the sessions of one user.
+
+    A holder exits only when the service's group is empty. If some process survives every stop, holders would pile up
+    unless each start replaced the earlier ones.
+    """
     pids: list[int] = []
     try:
         for session in filter(is_session, os.listdir(user_slice)):
@@ -209,11 +213,12 @@ def stdin_path(pid: int | str) -> str:
 
 
 def hold_session() -> None:
-    """Stay in a login session until the service's group is empty. Standard input is the group's `cgroup.events`.
+    """Run as a holder: stay in a login session until the service's group is empty. Standard input is the group's
+    `cgroup.events`.
 
-    When systemd stops the session, the holder stays only as long as quorate also runs. At shutdown, systemd therefore
-    removes the user's runtime directory and manager only after the cluster has stopped the service, and a service that
-    is left running delays nothing.
+    Once systemd asks the session to stop, the holder also exits as soon as quorate has exited. At shutdown, systemd
+    therefore removes the user's runtime directory and user manager only after the cluster has stopped the service. A
+    service that the cluster leaves running does not delay the shutdown.
     """
     os.chdir("/")
     try:

@@ -1,8 +1,9 @@
-"""What this node knows about the processes of its services (resources): which are the main processes, and which were
-seen below them.
+"""Tracks the processes of this node's services (resources): the main processes, and their descendants.
 
-A main process is one that an agent's action left running and whose parent is not part of the service. The keeper (the
-wrapper process around an agent action) records them. A `Survey` is a snapshot of a service's live processes, by PID.
+A main process is one that an agent action left running and whose parent is not part of the service. The keeper (the
+wrapper process around an agent action) records the main processes. The manager is quorate's main daemon, in which this
+code runs. A `Survey` is a snapshot of a service's live processes, by PID.
+
 `core/leftovers.py` uses these facts to decide what belongs to a service.
 """
 
@@ -91,7 +92,7 @@ class KnownProcesses:
         self._records.remove(service)
 
     def on_stop(self, service: str) -> None:
-        """Record the process tree before a stop, because it is lost when the agent kills a parent."""
+        """Record the process tree before a stop, because the parent links are lost when the agent kills a parent."""
         live_processes = self.survey(service)
         # There are no main processes if the manager was restarted during the start, or if the record could not be written.
         self.set_main_processes(
@@ -128,11 +129,15 @@ class KnownProcesses:
             self._pid_files.setdefault(service, {}).update(by_path)
 
     def replace_exited(self, service: str) -> None:
-        """Update the main processes that have exited although the service still runs.
+        """Update the main processes of a service that still runs although some of them have exited.
 
-        If the pid file of one names a new process of the same program, it was restarted externally, and the new process
-        replaces it. One that never had a pid file, beside a living one that had, was a side job and is dropped.
-        Otherwise either case would look like the exit of the service itself.
+        If the pid file of an exited process now names a new process of the same program, the program was restarted
+        externally. The new process then replaces the old one.
+
+        If an exited process never had a pid file, and a living main process has one, the exited process was only a
+        helper. It is dropped.
+
+        Without this update, both cases would look like the exit of the service itself.
         """
         pid_files, previous_mains = self._pid_files.get(service, {}), self.main_processes(service)
         mains = {main.key: main for main in previous_mains}

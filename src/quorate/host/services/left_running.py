@@ -35,7 +35,6 @@ class LeftRunning:
         # the topmost processes: those whose parent is not left running too
         self.roots: dict[str, tuple[Process, ...]] = {}
         self.on_change: Callable[[], None] = lambda: None
-        # `groups` manages the control groups of the services.
         self._loop, self._file, self._groups, self._is_started = loop, file, groups, is_started
         self._processes: dict[str, tuple[Process, ...]] = {}
         self._stored: dict[str, tuple[Process, ...]] = {}  # what the file holds now
@@ -86,7 +85,8 @@ class LeftRunning:
                     self._groups.remove(service)
         if roots != self._stored:
             with contextlib.suppress(OSError):
-                # `run_reserve` keeps spare files for a full /run. With `recycles`, the replaced file becomes a spare.
+                # `run_reserve` keeps spare files, so that writing works even if /run is full. The replaced file becomes
+                # a spare.
                 run_reserve.write(self._file, msgspec.json.encode(roots), 0o600, recycles=True)
                 self._stored = roots
         if self._processes and not self._is_polling:

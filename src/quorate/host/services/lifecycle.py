@@ -95,8 +95,8 @@ class ServiceTracker:
     def on_killing(self, service: str, keeper_pid: int) -> None:
         """Record the descendants of a keeper that is about to be killed.
 
-        It can no longer record them itself, and those that `su` has put into a login session are not in the service's
-        group.
+        The keeper will not get to record them itself. The service's control group does not reveal them all, because
+        `su` moves its children into a login session.
         """
         spawned_processes = (
             entry[0]
@@ -152,7 +152,8 @@ class ServiceTracker:
             if service not in self._unconfirmed and {process.key for process in mains} == {
                 process.key for process in live_mains
             }:
-                # a main process may have been replaced externally, so the others may be mere helpers
+                # Keep the exited main process. It may have been replaced externally, and the living ones may be mere
+                # helpers.
                 mains = previous_mains
             self._unconfirmed.discard(service)
             if mains != previous_mains:
@@ -223,7 +224,7 @@ class ServiceTracker:
 
     def is_failure_observable(self, service: str, values: Iterable[str]) -> bool:
         """Return whether the kernel would report the service's failure: through its processes, or through an address or
-        mount among the parameter `values`.
+        mount among its parameter values.
         """
         candidates = tuple(values)
         if mounts := tuple(

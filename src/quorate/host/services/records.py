@@ -69,7 +69,8 @@ class KeeperRecords:
     def write(self, service: str, record: KeeperRecord) -> None:
         if (file := self.path_of(service)) is not None:
             with contextlib.suppress(OSError):
-                # `run_reserve` keeps spare files for a full /run. With `recycles`, the replaced file becomes a spare.
+                # `run_reserve` keeps spare files, so that writing works even if /run is full. The replaced file becomes
+                # a spare.
                 run_reserve.write(file, msgspec.json.encode(record), 0o600, recycles=True)
 
     def remove(self, service: str) -> None:

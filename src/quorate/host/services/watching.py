@@ -142,7 +142,7 @@ class KernelWatch:
             handler = self._handlers.get(descriptor)
             if handler is not None:  # an earlier handler in this batch may have removed it
                 handler()
-        # a mount event is reported only once, and the event loop's own poll has consumed it
+        # Always check the mounts: a mount event is reported only once, and the event loop's own poll has consumed it.
         if self._mount_table_fd >= 0:
             self._check_mounts()
 
@@ -182,8 +182,8 @@ class KernelWatch:
             self._on_unmounted(kernel.decode_name(mount_point))
 
     def _poll_mounts(self) -> None:
-        """Reread the mount table, because events no longer trigger that. Disk health and the search for pid files
-        depend on it.
+        """Reread the mount table if the last read is too old. This replaces mount events once watching is disabled,
+        because disk health checks and the search for pid files still need the table.
         """
         if (now := clock.now()) >= self._mounts_expire_at:
             self._mounts_expire_at = now + _MOUNTS_FRESH_NS

@@ -278,6 +278,7 @@ class WaitSampler:
         is_operation = not self._operation_pids.isdisjoint(
             (process.pid, process.parent)
         )  # A child that the operation started in the meantime is in the service's cgroup too.
+        # "part" says whom the process belongs to.
         facts["part"] = "operation" if is_operation else "service" if process.pid in self._service_pids else "other"
         facts["call"] = calls.pop() if len(calls) == 1 else ""
         facts["ran_ms"] = (

@@ -232,7 +232,8 @@ class _Connection(NamedTuple):
     local: bytes  # The local address and port, packed as by the kernel.
     peer: bytes  # The peer's address and port, in the same form.
     inode: int
-    last_sent_age_ms: int  # Time since data was last sent; -1 if none was sent, or none was received before.
+    # Time since data was last sent; -1 unless the connection has both sent and received data.
+    last_sent_age_ms: int
 
     @property
     def port(self) -> bytes:

@@ -93,8 +93,8 @@ class ThreadSample(NamedTuple):
 
     @property
     def wait_key(self) -> tuple[object, ...]:
-        """Return a key that stays equal while the same wait lasts. Later arguments are left out: they are timeouts,
-        which programs count down.
+        """Return a key that stays equal while the same wait lasts. Only the first two arguments count, because the
+        others may be timeouts that the program counts down.
         """
         return self.thread_id, self.call, self.arguments[:2]
 
@@ -152,8 +152,8 @@ def process_name(pid: int) -> str:
 def sample_process(pid: int) -> ThreadSample | None:
     """Sample the most informative thread of a process. Return None if the process has exited.
 
-    That is a thread that waits for a disk, or else the main thread. If the main thread only waits for other threads and
-    just one of those is active, it is that one.
+    A thread that waits for a disk comes first. If the main thread only waits for other threads, and exactly one of them
+    is active, that active thread is chosen. Otherwise the main thread is.
     """
     fields = stat(pid)
     if not fields:

@@ -1,5 +1,6 @@
-"""Apply the authorization table (`model/access`), which says who may send what to each of a node's sockets, to
-connections: determine the peer's role, and enforce the connection limits.
+"""Determines the role of a socket's peer, and enforces the connection limits.
+
+The rules come from the authorization table in `model/access`, which says who may send what to each of a node's sockets.
 """
 
 from __future__ import annotations

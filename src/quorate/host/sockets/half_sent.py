@@ -42,7 +42,7 @@ class Deadlines:
         self._incomplete.pop(number, None)
 
     def on_pause(self, now: int) -> None:
-        """Restart all timeouts, because this process was paused and the clients are not to blame for the delay."""
+        """Restart all timeouts, because this process was stalled and the clients are not to blame for the delay."""
         self._incomplete = {number: (complete, now) for number, (complete, _) in self._incomplete.items()}
 
     def late(self, now: int) -> list[int]:
@@ -99,9 +99,10 @@ class MemoryBudget(Generic[_SenderT]):
     def choose_eviction(self, senders: Iterable[_SenderT], newest: _SenderT) -> _SenderT | None:
         """Return the connection to close now that `newest` has grown, or None if the limit is not exceeded.
 
-        It is the connection with the largest partly sent request of the user who holds the most. If that user has no
-        partly sent request, it is `newest` if `newest` belongs to that user, and otherwise that user's largest
-        connection.
+        The connection belongs to the user who holds the most memory. The first of these that applies is chosen:
+        1. That user's connection with the largest partly sent request.
+        2. `newest`, if it belongs to that user.
+        3. That user's largest connection.
         """
         if self._amount(newest) <= self.UNCHECKED_BYTES:
             return None

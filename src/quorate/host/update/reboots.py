@@ -176,8 +176,9 @@ class Inhibitor:
 
 
 async def _should_delay(bus: MessageBus) -> bool:
-    """Return whether the shutdown that is starting has to wait. Before version 251, logind names only a shutdown that
-    was scheduled.
+    """Return whether the shutdown that is starting has to wait.
+
+    Before version 251, logind reveals the kind of a shutdown only if the shutdown was scheduled.
     """
     if not is_reboot_requested():
         return False

@@ -3,8 +3,10 @@
 A volume export (a "front" in device, agent and command names) is the device between a volume and its iSCSI targets. It
 can queue I/O or redirect it to the other storage controller. `core/volume_export` makes the decisions.
 
-`requests` defines what resource agents send. `system` accesses files and runs commands, and is replaced in tests; it
-uses `mapper` and `discovery`. `device`, `export` and `borrowing` each handle one part of the kernel. `operations`
-implements the steps of an export (its operations on the kernel), and `driver` drives them. The module `keeper` is the
-holder process itself.
+Modules:
+- `keeper`: the holder process itself.
+- `requests`: what resource agents send to it.
+- `operations`: the steps that an export performs on the kernel. `driver` runs them.
+- `device`, `export`, `borrowing`: one part of the kernel each.
+- `system`: file access and commands, replaced in tests. It uses `mapper` and `discovery`.
 """

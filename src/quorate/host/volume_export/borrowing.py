@@ -4,17 +4,16 @@ A volume export is the device between a volume and the iSCSI targets that client
 through a private target, and this controller "borrows" it by logging in. This code runs in the holder process, which
 owns all exports of this node.
 
-The session gives up quickly. I/O that it cannot send returns to the export device, which queues it or sends it to the
+The session has short timeouts. I/O that it cannot send returns to the export device, which queues it or sends it to the
 local volume. iscsid would log in again by itself, but once the owner has stopped lending, that target name no longer
 exists.
 
 Clients may be waiting for a login, and each iscsiadm command is slow on a busy controller. So a node record (iscsiadm's
-file for one target) is created before any client waits, and that file serves as the template for the records needed
-later.
+file for one target) is created in advance, and later records are copied from it.
 
-A login does not scan for the disk; `attach` does, once I/O is to be sent there. The reason is that the kernel reads
-from every new disk. If the lender is not promoted yet, it queues that read until it is. The session cannot be closed
-while the read is pending. So a stop of this export, which comes before that promotion, would fail.
+A login does not scan for the disk; `attach` does, once I/O is to be sent there. An earlier scan could make a stop of
+this export fail. The kernel reads from every new disk, and a lender that is not promoted yet queues that read. The
+session cannot be closed while the read is pending, and the promotion only comes after the stop.
 """
 
 from __future__ import annotations

@@ -7,8 +7,8 @@ controller provides, WAIT queues it, and FAIL fails it. The devices are named "f
 It uses the `multipath` target in `bio` mode, which works on top of any block device. Without a path, it queues I/O
 (`queue_if_no_path`) or fails it. Tables are changed with --noflush, so that unfinished I/O is sent to the next table.
 
-udev must not read such a device: a worker that reads one that queues I/O blocks for ever, and so does everything that
-waits for udev. So nothing here waits for udev, and a rule keeps it away.
+udev must not read such a device. While the device queues I/O, the udev worker would block for ever, and so would
+everything that waits for udev. So nothing here waits for udev, and a udev rule keeps it away from the device.
 """
 
 from __future__ import annotations
@@ -26,13 +26,14 @@ _NO_SCAN_RULE = (
     'SUBSYSTEM=="block", KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_DISK_RULES_FLAG}="1", '
     'ENV{DM_UDEV_DISABLE_OTHER_RULES_FLAG}="1", OPTIONS+="nowatch"\n'
 )
-# The device mapper's own udev rules start dmsetup twice for each event that has a cookie, and clients wait meanwhile.
-# The following rule removes the cookie from events that nothing waits for: those of an export, and those of a volume
-# that the resource agent makeRAID changes (its cookie, 4390912, consists only of flags). It also marks the disk as
-# read-only for udev, because the rules leave a read-only disk alone.
+# A udev cookie lets a program wait until udev has handled its event. For each event with a cookie, the device mapper's
+# own udev rules start dmsetup twice, and clients wait meanwhile. The following rule removes the cookie from events that
+# nothing waits for: those of an export, and those of a volume that the resource agent makeRAID changes (its cookie,
+# 4390912, consists only of flags). It also marks the disk as read-only for udev, because the rules leave a read-only
+# disk alone.
 _NO_COOKIE_RULE = 'SUBSYSTEM=="block", KERNEL=="dm-*", {}, ENV{{DM_COOKIE}}="", ENV{{DISK_RO}}="1"\n'
-# The first file sorts before the device mapper's own rules. The others sort after those and before the rules that read
-# devices, which are numbered 10 and 13 by LVM, and 55 and 60 in Debian.
+# udev applies rule files in the order of their numbers. The first file sorts before the device mapper's own rules (10
+# in LVM's numbering, 55 in Debian's). The others sort after those, and before the rules that read devices (13 and 60).
 UDEV_RULES = {
     "/run/udev/rules.d/09-quorate-front.rules": _NO_COOKIE_RULE.format('ATTR{dm/name}=="front-*"')
     + _NO_COOKIE_RULE.format('ENV{DM_COOKIE}=="4390912"'),
@@ -135,16 +136,17 @@ class ExportDevice:
             if not remote_disk:
                 raise StepFailed("the other controller lends no disk")
             # The kernel queried the size and cache mode when it found the disk, perhaps before the peer's export had
-            # its volume. With a wrong answer, data that clients flush would stay in the disks' cache.
+            # its volume. So query again: with a wrong cache mode, data that clients flush would stay in the disks'
+            # cache.
             self.rescan(remote_disk)
             return format_table(f"/dev/{remote_disk}", self._sectors(remote_disk), queues_io=True)
         return format_table(None, self._sectors(kernel_name(self._system, self._name)), queues_io=table is Table.WAIT)
 
     def _check_sectors(self, block: str) -> None:
-        """Refuse a volume with a different sector size.
+        """Refuse a volume whose sector size is not `SECTOR_BYTES`.
 
-        LIO reports to clients the sector size that the export has without a volume. Requests smaller than the disks
-        accept would make md fail the disks.
+        LIO (the kernel's iSCSI target) tells clients the sector size that the export has without a volume. With larger
+        sectors on the disks, clients would send requests that are too small, and md would mark the disks as failed.
         """
         size = self._system.read(f"/sys/class/block/{block}/queue/logical_block_size")
         if size not in ("", str(SECTOR_BYTES)):

@@ -170,7 +170,8 @@ class ExportDriver:
     ) -> None:
         """Handle the result of a kernel poll. `step_counter` is the value that the counter had when the poll began."""
         path_works = is_path_active if step_counter == self.step_counter and self._machine.step is None else None
-        # An array that is starting or stopping does not respond for as long as its slowest disk takes.
+        # Ask the RAID array only in the state REAL. While it starts or stops, it answers no sooner than its slowest
+        # disk.
         copies = self._kernel.copies() if self._machine.state is State.REAL else None
         self._dispatch(
             interface.PollResult(

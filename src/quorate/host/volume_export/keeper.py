@@ -233,7 +233,8 @@ class ExportHolder:
     def _save_request(self, request: Request) -> None:
         """Write an export's file, from which a later holder process restores it."""
         record = msgspec.structs.replace(request, action="monitor", environment={})
-        # `run_reserve` keeps spare files for a full /run. With `recycles`, the replaced file becomes a spare.
+        # `run_reserve` keeps spare files, so that writing works even if /run is full. The replaced file becomes a
+        # spare.
         run_reserve.write(self._directory / f"{request.volume.name}.front", encode(record), 0o600, recycles=True)
 
     def _remove_stopped(self) -> None:

@@ -174,9 +174,11 @@ class RaidJournal:
     def copies(self) -> int | None:
         """Return the number of up-to-date copies of the journal.
 
-        It is at most one for a degraded array, because md then refuses write-back, and so does the agent. It is None
-        without a journal, and with DRBD 9, which does not report the copies in /proc. Then only the RAID set's agent
-        switches the mode, using drbdadm.
+        A degraded array counts as having one copy, because md and the RAID set's resource agent both refuse write-back
+        for it.
+
+        Return None if there is no journal. Also return None with DRBD 9, which does not report the copies in /proc. In
+        that case only the RAID set's agent switches the journal mode, using drbdadm.
         """
         if not self._mode():
             return None

@@ -120,7 +120,8 @@ class ArmedWatchdog:
         watchdog, self._watchdog = self._watchdog, None
         if watchdog is None:
             return
-        if watchdog.nowayout_reason:  # The watchdog cannot be disarmed, so it will reset the node.
+        # "watchdog-strikes": the watchdog cannot be disarmed, so it will reset the node.
+        if watchdog.nowayout_reason:
             self._log.write(
                 "critical", "watchdog-strikes", {"device": watchdog.name, "timeout_ms": str(watchdog.timeout_ms)}
             )
@@ -141,7 +142,7 @@ class ArmedWatchdog:
             return None
         self.problem, self._requested_ms, self._fed_at = "", 0, now
         self._report_armed(watchdog)
-        if watchdog.nowayout_reason:
+        if watchdog.nowayout_reason:  # "watchdog-stays" warns that this watchdog can never be disarmed.
             self._log.write("warning", "watchdog-stays", {"device": watchdog.name, "why": watchdog.nowayout_reason})
         return watchdog
 

@@ -68,7 +68,10 @@ class Watchdog(Protocol):
 
 
 class Handed(msgspec.Struct, frozen=True):
-    """The description of an armed watchdog that is handed over to another process. The fields are as in `Watchdog`."""
+    """The description of an armed watchdog that is handed over to another process. The fields are as in `Watchdog`.
+
+    The authorization table (`model/access/table.py`) lists the handover request under this class's name.
+    """
 
     is_simulated: bool
     name: str

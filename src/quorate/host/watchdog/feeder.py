@@ -140,6 +140,7 @@ class Feeder:
         verdict, age_ms = enforcer.verdict(now), (now - enforcer.renewed_at) // MILLISECOND
         if verdict is Verdict.SELF_FENCE:
             return self._report_self_fence(
+                # "keep-lapsed": the promised time has run out without a renewal.
                 "keep-lapsed", {"age_ms": str(age_ms), "off_ms": str(enforcer.report.enforced.off_ms)}
             )
         if self.is_orphaned:

@@ -48,10 +48,10 @@ class LimitedListener(socket.socket):
     """A listening socket that admits at most `connections_max` connections, and at most `each_max` anonymous ones from
     one address.
 
-    To admit one more, it picks the network with the most anonymous connections. That network loses its oldest idle
-    connection, or its oldest busy one if most of its connections have a request pending. So clients that stay silent or
-    never start the TLS handshake cannot lock anyone out, and a client that has sent a request keeps its connection
-    until it is identified.
+    When it is full, it evicts a connection of the network that has the most anonymous connections. It picks that
+    network's oldest idle connection, or the oldest busy one if most of them have a request pending. So clients that
+    stay silent or never start the TLS handshake cannot lock anyone out, and a client that has sent a request keeps its
+    connection until it is identified.
 
     An authenticated client loses a connection only if authenticated clients hold nearly all slots. Then the client with
     the most connections loses its oldest.

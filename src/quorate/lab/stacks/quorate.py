@@ -35,7 +35,7 @@ SYSTEMCTL = "/etc/laboratory/systemctl"  # crmsh, hints and manuals call systemc
 
 class QuorateStack(Stack):
     name = "quorate"
-    # `manager` and `engine` identify the main daemon and the messaging process by their command lines.
+    # Strings that identify the main daemon and the messaging process by their command lines.
     manager: tuple[str, ...] = ("quorated",)
     engine: tuple[str, ...] = ("quorate.host.engine.heartbeat",)
 

@@ -94,9 +94,9 @@ class Stack(ABC):
         """Poll `ask` until it returns a true value, and return that value. A command that fails in the meantime counts
         as false.
 
-        `what` describes the condition for the error message. `timeout` is raised to at least `PATIENCE_SECONDS`. `step`
-        is the pause between polls. With `grows`, the pause grows to a tenth of the time waited, up to a second, because
-        most polls start a command.
+        `what` describes the condition for the error message. `timeout` is raised to at least `PATIENCE_SECONDS`. With
+        `grows`, the interval between polls grows to a tenth of the time waited, up to a second, because most polls
+        start a command.
         """
         timeout = max(timeout, PATIENCE_SECONDS)
         start_ns = boottime_ns()

@@ -55,7 +55,9 @@ class Limit(msgspec.Struct, frozen=True, kw_only=True):
     others: int = 0  # The limit for all such users together.
 
     def has_room(self, held: int, total: int) -> bool:
-        """Return whether a user other than root, who holds `held` of `total`, may take one more."""
+        """Return whether a user other than root may take one more. That user holds `held`, and all such users together
+        hold `total`.
+        """
         return held < self.each and total < self.others
 
 

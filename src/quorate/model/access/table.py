@@ -13,9 +13,7 @@ Other terms:
 - fork: a saved configuration that has diverged from the cluster's.
 - drill: a planned failover test.
 
-In a `Limit`, `root` applies to root, `each` to one other user, and `others` to all other users together.
-
-A request that is missing here is denied, also to root. tests/unit/repository/test_access_table.py fails when a request
+A request that is missing here is denied, even to root. tests/unit/repository/test_access_table.py fails when a request
 type or a listening socket is missing. Requests are listed by class name, so that a small process can consult the table
 without loading every protocol.
 """
@@ -86,8 +84,8 @@ MANAGER = Listener(
     },
 )
 
-# In the store, root's limits are also the totals for the whole node, except for connections. What root holds counts
-# against `others` too, except for changes.
+# In the store, root's limit is also the total for the whole node, except for connections. What root holds also counts
+# against the shared limit of the other users, except for changes.
 STORE = Listener(
     title="The store",
     address="`store.sock`",

@@ -46,8 +46,8 @@ class Parameter(msgspec.Struct, frozen=True, kw_only=True):
     deprecated: bool = False
     obsoletes: str | None = None
     values: tuple[str, ...] = ()  # The choices of a parameter of the type select.
-    short: str = ""  # The short description.
-    long: str = ""  # The long description.
+    short: str = ""
+    long: str = ""
 
 
 class AgentAction(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,8 +69,8 @@ class Metadata(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     version: str = ""  # The agent's own version.
     ocf_version: str = "1.0"  # The version of the OCF API that it follows.
-    short: str = ""  # The short description.
-    long: str = ""  # The long description.
+    short: str = ""
+    long: str = ""
     parameters: tuple[Parameter, ...] = ()
     actions: tuple[AgentAction, ...] = ()
 

@@ -26,8 +26,8 @@ _LEVEL = lazy_pattern(r"^(CRIT|CRITICAL|ERROR|WARN|WARNING|NOTICE|INFO|DEBUG):(?
 _ERROR_LEVELS = ("CRIT", "CRITICAL", "ERROR")
 # The heading of a Python warning or traceback. The indented lines after it are source code.
 _HEADING = lazy_pattern(r"^(?:\S.*:\d+: \w*Warning: |Traceback \(most recent call last\):)")
-# The first is written on every run, because the cluster passes options that a fence agent does not know (`nodeid`). The
-# second is the last line of its usage text.
+# Lines that never explain a failure. A fence agent writes the first on every run, because the cluster passes options
+# that it does not know (`nodeid`). The second is the last line of its usage text.
 _NOISE = ("Parse error: Ignoring unknown option ", "Please use '-h' for usage")
 # The words with which programs and strerror(3) report an error. They do not count within a path or an option, such as
 # `error.log`.
@@ -156,8 +156,8 @@ def shorten(text: str, width: int) -> str:
     """Cut a text to `width` characters.
 
     Usually the middle is removed, because a message starts with what failed and ends with why. But `ocf_run` joins all
-    output of a program into one line. If there is an error in the middle, that part is kept, and the beginning and the
-    end only if they report an error too.
+    output of a program into one line, so the error may be in the middle. The text around that error is then kept. The
+    beginning and the end are kept only if they report an error too.
     """
     if len(text) <= width:
         return text

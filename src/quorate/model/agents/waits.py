@@ -21,7 +21,7 @@ class NamedProcess(msgspec.Struct, frozen=True, array_like=True):
 class FileSystem(msgspec.Struct, frozen=True, omit_defaults=True):
     """The file system on which a file lies."""
 
-    point: str  # The mount point.
+    point: str
     type: str
     source: str  # What is mounted there.
     device: str = ""  # The device number of the disk; "" for none.
@@ -42,7 +42,7 @@ class Socket(msgspec.Struct, frozen=True, omit_defaults=True):
     state: str = ""  # open, connecting, listening or closing; "" if it has no state.
     peer: str = ""  # An address and port, or a path.
     retransmissions: int = msgspec.field(default=0, name="repeats")
-    unsent: int = 0  # The bytes that the peer has not acknowledged.
+    unsent: int = 0
     peer_pids: tuple[int, ...] = msgspec.field(
         default=(), name="ends"
     )  # The PIDs of the local processes at the other end.
@@ -68,7 +68,7 @@ class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
         default=(), name="ends"
     )  # The PIDs that it waits for: at the other end of a pipe, or to exit.
     holders: tuple[NamedProcess, ...] = ()  # The holders of the file lock that it waits for.
-    is_lock: bool = False  # It waits for a file lock.
+    is_lock: bool = False
     ran_ms: int = 0  # Its CPU time during the window.
     waited_ms: int = 0  # The time that it was runnable but without a CPU during the window.
     sleeps_s: float = 0  # The duration of the sleep that it requested.

@@ -1,11 +1,12 @@
 """Signed tokens with which an operator answers the question in an alert: should the services of a lost node fail over?
 
-Each token is valid for one decision, one recipient and a limited time. It names the lost node, its boot ID and which
-loss of it is meant, the decision ("now" to fail over, or "no"), the recipient, and the expiry time.
+Each token is valid for one decision, one recipient and a limited time. It names the lost node and its boot ID, the
+decision ("now" to fail over, or "no"), the recipient, and the expiry time. A node can be lost several times, so the
+token also identifies the loss that it refers to.
 
 This module defines the format of a token, and checks that it is genuine, unexpired and from this cluster. Whether the
-decision can still be made is up to the replicated log. There a decision is an `entries.TakeoverWord`, and only one is
-accepted per loss of a node.
+decision can still be made is up to the replicated log. It records a decision as an `entries.TakeoverWord`, and accepts
+only one per loss of a node.
 
 A token is the base64url of the payload, a dot, and the base64url of its HMAC-SHA256 (truncated to 128 bits). The key is
 derived from the cluster's key, so any node can verify a token from any other, and the key can sign nothing else.
@@ -30,7 +31,7 @@ from quorate.model.words import in_words
 DECISIONS = ("now", "no")
 USER = "quorate-answers"  # The receiver of answers runs as this user, if it exists.
 TOKEN_CHARACTERS_MAX = 1_000
-PATTERN = lazy_pattern(r"[A-Za-z0-9_-]{20,900}\.[A-Za-z0-9_-]{22}")  # Matches a token.
+PATTERN = lazy_pattern(r"[A-Za-z0-9_-]{20,900}\.[A-Za-z0-9_-]{22}")
 # Matches the sentence that precedes the tokens in an alert, however a mail program has wrapped it in a reply.
 _ALERT_QUOTE = lazy_pattern(r"You\s+are\s+asked,\s+and\s+one\s+answer")
 _MAC_BYTES = 16

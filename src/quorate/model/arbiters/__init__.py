@@ -31,7 +31,7 @@ DRIFT_PPM_DEFAULT = 10_000  # 1 %: how much faster or slower another machine's c
 
 
 class Nature(enum.Enum):
-    """The power that a kind of arbiter has."""
+    """What a kind of arbiter can do: vote, veto or postpone."""
 
     VOTE = "vote"  # It grants to one partition at a time, and its votes count for that partition.
     # An objection, or silence, removes the permission to keep resources, to fence and to fail over.
@@ -55,7 +55,7 @@ def kinds_of(nature: Nature) -> tuple[str, ...]:
 
 
 def format_kinds(nature: Nature, quote: str = "") -> str:
-    """Return the kinds of arbiters of this nature as a phrase for the reference documentation, such as "lock, disk and
+    """Return the kinds of arbiters with this power as a phrase for the reference documentation, such as "lock, disk and
     witness".
     """
     *names, last = (f"{quote}{kind}{quote}" for kind in kinds_of(nature))
@@ -353,8 +353,9 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
     def lease_for_token(self, token_ms: int) -> int:
         """Return the lease to request, given the membership token timeout.
 
-        Members that did not ask the arbiter themselves count the grant for one token timeout less. So a long token
-        timeout needs a longer lease, or they would lose the votes between two renewals.
+        One node asks the arbiter for its whole partition. The other members treat the grant as expiring one token
+        timeout earlier. So a long token timeout needs a longer lease, or they would lose the arbiter's votes between
+        two renewals.
         """
         needed_ms = self.renewal_period_ms + token_ms + 2
         return max(self.lease_ms, -(-needed_ms * 1_000_000 // (1_000_000 - self.drift_ppm)))
@@ -380,10 +381,11 @@ class Operation(enum.Enum):
 class Question(msgspec.Struct, frozen=True, kw_only=True):
     """A request to an arbiter.
 
-    `epoch` and `lineage` identify the version of the configuration, by the rules of the replicated log. The epoch grows
-    with each new membership, like a Raft term. The lineage is the last epoch that counts for the configuration: its
-    starting state is known to be on the disks of a majority, or all remaining nodes changed the configuration in it
-    while the absent ones were known to be stopped.
+    `epoch` and `lineage` identify the version of the requester's configuration, by the rules of the replicated log. The
+    epoch grows with each new membership, like a Raft term. The lineage is the last epoch that counts for the
+    configuration. An epoch counts in either of two cases:
+    - Its starting state is known to be on the disks of a majority.
+    - All remaining nodes changed the configuration during it, while the absent nodes were known to be stopped.
 
     An arbiter records (epoch, lineage, holder). It refuses a node with an older lineage, or with an older epoch within
     the same lineage.
@@ -399,19 +401,20 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     lease_ms: int
     token: int = 0  # The fencing token of the grant that is renewed or released.
     members: tuple[str, ...] = ()  # The nodes of the partition, for display.
-    # The settings of the arbiter that is meant. They are included if a settings change has reassigned the name
-    # `arbiter` from one third party to another, because `host/arbiters` may still know the previous one under that
-    # name.
+    # The settings of the arbiter that is meant. They are included if a settings change has given this arbiter's name to
+    # a different third party. `host/arbiters` may still know the previous one under that name.
     party: Arbiter | None = None
 
 
 class Verdict(enum.Enum):
-    """The outcome of a request to an arbiter. The comments begin with the nature to which an outcome applies."""
+    """The outcome of a request to an arbiter. The comments begin with the type of arbiter (vote or veto) that gives the
+    outcome.
+    """
 
     GRANTED = "granted"  # Vote: the requester has the grant, for `lease_ms` from the time of its request.
     HELD = "held"  # Vote: another node holds the grant.
     STALE = "stale"  # Vote: a node with a newer configuration has been recorded.
-    FREE = "free"  # Vote, in reply to LOOK and RELEASE: no node holds the grant.
+    FREE = "free"  # Vote, in reply to `LOOK` and `RELEASE`: no node holds the grant.
     CLEAR = "clear"  # Veto: no objection.
     OBJECTS = "objects"  # Veto: an objection.
     SILENT = "silent"  # No answer in time, or none that can be trusted.
@@ -423,7 +426,7 @@ class ArbiterAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     arbiter: str
-    key: int  # The key of the request.
+    key: int
     verdict: Verdict
     token: int = 0  # The fencing token of the grant. It grows with each new holder, and is never reused.
     holder: str = ""

@@ -188,9 +188,9 @@ def _targets(cib: Cib, rule: AclRule) -> Iterable[Element] | None:
 
 
 # The XPaths of ACLs. Every node evaluates them for each request and each change of a restricted user, so their run time
-# must be at most linear in the size of the document. A time limit is no alternative, because every node must reach the
-# same result. So only a subset is supported: what `paths.quick_search` can evaluate, with predicates that may also use
-# `not`, `!=`, `contains` and `starts-with`, and unions (`|`) of up to BRANCHES_MAX such searches.
+# must be at most linear in the size of the document. A time limit would not work, because every node must reach the
+# same result. So only a subset of XPath is supported: the searches that `paths.quick_search` can evaluate, and unions
+# (`|`) of up to BRANCHES_MAX of them. Their predicates may also use `not`, `!=`, `contains` and `starts-with`.
 
 BRANCHES_MAX = 8
 PERMISSION_TAGS = ("acl_permission", "read", "write", "deny")

@@ -72,9 +72,7 @@ class ChangeChecker:
         return reports or self._check_escalation(edit, after)
 
     def _check_removals(self, edit: Edit) -> list[Diagnostic]:
-        """Return errors for the elements that the user may not remove. `_refusal` takes the code of the localized
-        message.
-        """
+        """Return errors for the elements that the user may not remove."""
         return [
             self._refusal("configuration.acl-delete", removed)
             for _, _, removed in edit.removed
@@ -166,6 +164,9 @@ class ChangeChecker:
         )
 
     def _refusal(self, code: str, element: Element, name: str | None = None) -> Diagnostic:
+        """Return the error for a change that the user may not make. `code` selects the localized message, and `name` is
+        the attribute concerned.
+        """
         message = say(code, user=self._user) if name is None else say(code, user=self._user, name=name)
         return _acl_diagnostic(message, element, say("configuration.acl-permit"))
 

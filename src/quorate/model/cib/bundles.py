@@ -43,8 +43,9 @@ def runtime_of(bundle: Element) -> Element | None:
 
 
 def nodes_of(bundle: Element) -> list[str]:
-    """Return the names of a bundle's guest nodes, in replica order. As in Pacemaker, a longer name is used if a
-    resource has the usual one.
+    """Return the names of a bundle's guest nodes, in replica order.
+
+    The name is BUNDLE-N. As in Pacemaker, it is BUNDLE-remote-N if a resource already has the ID BUNDLE-N.
     """
     runtime, name = runtime_of(bundle), bundle.get("id", "")
     if runtime is None or bundle.find("primitive") is None:
@@ -96,10 +97,10 @@ def has_guest_nodes(cib: Cib) -> bool:
 
 
 def copy_with_old_members(cib: Cib, members: tuple[str, ...]) -> Cib:
-    """Return a copy of the CIB that tells the scheduler that these cluster nodes run an older release.
+    """Return a copy of the CIB that tells the scheduler that these cluster nodes run an older release of quorate.
 
-    The DC role could alternate between such nodes and newer ones, and each DC would then restart the containers with
-    its own command.
+    The scheduler needs to know, because the DC role could alternate between older and newer nodes. Each DC would then
+    restart the containers with the command of its own release.
     """
     marked_cib = cib.copy()
     marked_cib.root.set(OLD_MEMBERS_ATTRIBUTE, " ".join(members))

@@ -24,9 +24,10 @@ def clear_history(cib: Cib, cleanup: HistoryCleared) -> bool:
     The fields of `cleanup` decide what is removed. A filter that is None matches everything.
     - With `failures_only`, the recorded failure is removed. A resource whose last operation failed loses its whole
       history.
-    - Otherwise the resource's whole history is removed, or with `operation` the records of that operation. Pending
-      operations stay, because they are known to be running; but a deleted resource leaves nothing.
-    - Without `history`, only the fail counts and their recorded failures are removed.
+    - Otherwise the resource's whole history is removed, or with `operation` only the records of that operation. Pending
+      operations stay, because they are known to be running. The exception is a deleted resource, of which nothing
+      stays.
+    - If `history` is false, only the fail counts and their recorded failures are removed.
 
     A resource whose state is then unknown gets probed, even if it is no longer configured.
     """

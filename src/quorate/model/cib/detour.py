@@ -22,7 +22,8 @@ from lxml import etree
 
 PREFER_ID_PREFIX = "cli-prefer-"
 RULE_ID_PREFIX = "drill-"  # The ID prefix of the constraint's rules.
-# The score of both nodes. With INFINITY, the scores that keep the resource at home would no longer count.
+# The score that both nodes get in a power-cut drill. With INFINITY, the scores that keep the resource at home would no
+# longer count.
 EQUAL_SCORE = "500000"
 
 
@@ -46,6 +47,8 @@ def build_detour_constraint(
         "rsc_location", id=f"{PREFER_ID_PREFIX}{resource}", rsc=resource, role="Promoted" if promoted else "Started"
     )
     if target is not None:
+        # The rule IDs name the phases: "there" (on the target), "stay" (at home until the power cut), "back" (home
+        # again).
         target_rule = _add_rule(location, "there", target, operation="lt", end=_format_time(return_at))
         if marker_attribute:
             stay_rule = _add_rule(location, "stay", home, operation="lt", end=_format_time(return_at))

@@ -163,7 +163,7 @@ class Edit:
         parent = element.getparent()
         if parent is None:
             # `SaidError` is a ValueError with a localized message, which `say` builds from its code.
-            raise SaidError(say("configuration.root-stays"))
+            raise SaidError(say("configuration.root-stays"))  # The root element cannot be removed.
         is_indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
         self._count_change(is_indexed)
         next_sibling = element.getnext()
@@ -192,7 +192,7 @@ class Edit:
         """
         parent = element.getparent()
         if parent is None:
-            raise SaidError(say("configuration.root-rests"))
+            raise SaidError(say("configuration.root-rests"))  # The root element cannot be moved.
         next_sibling = element.getnext()
         if not always and (before is element or before is next_sibling):
             return

@@ -73,7 +73,7 @@ def _has_failed(record: Element) -> bool:
     is_failure = has_failed(
         number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", "")
     )
-    # That attribute marks the stop of a resource that was never known to be active there.
+    # `NEVER_STARTED_ATTRIBUTE` marks the stop of a resource that was never known to be active on the node.
     return is_failure and record.get(NEVER_STARTED_ATTRIBUTE) != "true"
 
 
@@ -98,4 +98,4 @@ def _failure_detail(record: Element) -> Said:
     if status == COMPLETE and "exit code " not in text:
         code = record.get("rc-code", "")
         return say("reasons.exit-code-why", code=code, why=reason) if reason else say("reasons.exit-code", code=code)
-    return reason or (say("reasons.late") if status == TIMEOUT else "")
+    return reason or (say("reasons.late") if status == TIMEOUT else "")  # "late": the operation timed out

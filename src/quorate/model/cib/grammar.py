@@ -26,7 +26,7 @@ UNBOUNDED = 1 << 30
 class AttributeType(msgspec.Struct, frozen=True, kw_only=True):
     """A type of attribute value."""
 
-    text: Said  # The name of the type in messages.
+    text: Said
     matches: Callable[[str], bool]  # Returns whether a value is valid.
     is_id: bool = False  # The value defines an ID.
     is_reference: bool = False  # The value refers to an ID.

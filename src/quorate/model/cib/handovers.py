@@ -91,7 +91,8 @@ def _is_unambiguous(history: Element, suffixes: tuple[str, ...]) -> bool:
         record for record in history.iterchildren("lrm_rsc_op") if record.get("interval", "0") == "0"
     ]
     is_pending = any(number_in(record, "op-status") == status.PENDING for record in non_recurring_records)
-    # A "sought" resource is waiting for a probe, and an arriving one is being migrated to this node.
+    # A resource that is marked as sought is waiting for a probe. One with `ARRIVING_FROM_ATTRIBUTE` is being migrated
+    # to this node.
     if is_pending or is_sought(history) or ARRIVING_FROM_ATTRIBUTE in history.attrib:
         return False
     state = _resource_state(_latest_record(history, suffixes))

@@ -1,13 +1,13 @@
-"""Preserve granted tickets across a stop of the whole cluster in which services keep running, as for an upgrade in
-maintenance mode.
+"""Preserve granted tickets when the whole cluster stops but its services keep running, as for an upgrade in maintenance
+mode.
 
-Tickets are part of the status, which is not stored on disk. A service that has kept running would find its ticket lost,
-and be stopped or have its node fenced. So the last node to leave records the grants in one of its transient attributes.
-Only the last node does so, because any other could miss a revocation.
+Tickets are part of the CIB status, which is not stored on disk. After the restart, a service that kept running would
+find its ticket lost, and be stopped or have its node fenced. So the last node to leave records the granted tickets in
+one of its transient attributes. Only the last node does so, because any other could miss a revocation.
 
-A *holder* is a node that has left the cluster while services may still run on it (see `holdings`). A holder's state is
-stored on disk and reported, and is dropped when the node reboots. The attribute is kept in the same way. When the
-cluster starts again, the DC restores the grants from it (`core/controller/tickets`).
+The attribute survives because that node is marked as a *holder*: a node that has left the cluster while services may
+still run on it (see `holdings`). A holder's `node_state` is stored on disk and reported, and is dropped when the node
+reboots. When the cluster starts again, the DC restores the tickets from the attribute (`core/controller/tickets`).
 """
 
 from __future__ import annotations

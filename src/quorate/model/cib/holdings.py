@@ -1,12 +1,12 @@
-"""Determine from a node's operation history which resources may be running there: active, pending or unknown.
+"""Determine from a node's operation history which resources may be running there.
 
-This module decides whether a resource is certainly inactive, from the newest record of its history alone, and whether
-there has ever been a reason to think that it is active. `core/replication/apply` and `core/scheduler` act on the
-results.
+Whether a resource is certainly inactive is decided from the newest record of its history alone. This module also
+decides whether there has ever been a reason to think that a resource is active. `core/replication/apply` and
+`core/scheduler` act on the results.
 
-A *holder* is a node that has left the cluster while resources may still run on it. A resource is *sought* on a node if
-it may run there, nothing else is known, and it must be probed (see `status_marks`). A node's *manager* is its main
-quorate daemon.
+A *holder* is a node that has left the cluster while resources may still run on it. A resource is marked as *sought* on
+a node if it may be running there and must be probed, because nothing else is known (see `status_marks`). A node's
+*manager* is its main quorate daemon.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from .status_marks import is_sought, mark_sought
 
 HOLDING_ATTRIBUTE = "holding"  # An attribute of a holder's node_state. Its value is the boot ID.
 UNKNOWN_BOOT = "unknown"
-# An attribute of the same node_state, for the scheduler only: the node may be about to rejoin.
+# An attribute of a holder's node_state, which only the scheduler reads: the node may be about to rejoin.
 RETURN_AWAITED_ATTRIBUTE = "return-awaited"
 # An attribute of an `lrm_resource`: the source node of a live migration to this node (`migrations`).
 ARRIVING_FROM_ATTRIBUTE = "arriving-from"
@@ -73,10 +73,10 @@ def connection_host(cib: Cib, remote: str) -> str:
 
 
 def mark_holding(cib: Cib, node: str, boot_id: str | None) -> None:
-    """Mark that the node left the cluster during this boot, and that the resources in its history may still run. None
-    removes the mark.
+    """Mark the node as a holder: it left the cluster during the boot `boot_id`, and the resources in its history may
+    still run.
 
-    The mark is for readers of the status section, and for the copy on disk.
+    If `boot_id` is None, remove the mark. The mark is for readers of the status section, and for the copy on disk.
     """
     state = find_node_state(cib, node)
     if state is None:
@@ -116,11 +116,11 @@ def keep_only_histories(cib: Cib, node: str, resources: Collection[str]) -> None
 
 
 def reset_history_for_probing(cib: Cib, node: str, keep: Collection[str] = ()) -> None:
-    """Reset the history of a node whose new manager does not know what is running. The new manager has not been asked
-    to shut down, so the `shutdown` attribute is cleared too.
+    """Reset the history of a node whose new manager does not know what is running.
 
-    A configured resource is marked as sought, so that it is probed even if it is deleted before it was found. A
-    resource that is no longer configured is remembered, so that it can be stopped. Everything else about the node stays
+    A configured resource is marked as sought, so that it is probed even if it is deleted from the configuration before
+    the probe. A resource that is no longer configured keeps its history, so that it can be stopped. The `shutdown`
+    attribute is cleared, because the new manager has not been asked to shut down. Everything else about the node stays
     valid, as does the history of the resources in `keep`.
     """
     state = find_node_state(cib, node)
@@ -146,7 +146,9 @@ def reset_history_for_probing(cib: Cib, node: str, keep: Collection[str] = ()) -
 
 
 def _is_configured_instance(cib: Cib, id: str) -> bool:
-    """Return whether the configuration contains this exact instance, as far as the names show."""
+    """Return whether this history ID belongs to a configured resource, clone instance or bundle member, judging by the
+    IDs alone.
+    """
     base, _, number = id.rpartition(":")
     exact_primitive, base_primitive = _primitive(cib, id), _primitive(cib, base) if number.isdecimal() else None
     if exact_primitive is not None:
@@ -169,7 +171,7 @@ def _is_unique(clone: Element) -> bool:
 
 
 def may_run(resource: Element) -> bool:
-    """Return whether a resource is not certainly stopped on a node. `resource` is its history there, an `lrm_resource`."""
+    """Return whether a resource may be running on a node, given its `lrm_resource` element there."""
     if ARRIVING_FROM_ATTRIBUTE in resource.attrib or any(
         number_in(record, "op-status") == PENDING for record in resource.iterchildren("lrm_rsc_op")
     ):
@@ -192,9 +194,7 @@ def is_probe_that_found_active(record: Element) -> bool:
 
 
 def forget_history(resource: Element) -> None:
-    """Forget everything about a resource on a node, except that it may be running. `resource` is its history, an
-    `lrm_resource`.
-    """
+    """Clear an `lrm_resource` element. If the resource may be running, keep that fact by marking it as sought."""
     parent = resource.getparent()
     if is_sought(resource) or may_run(resource) and not _counts_as_stopped(resource):
         mark_sought(resource)
@@ -257,8 +257,9 @@ def mark_first_probe(cib: Cib, request: ActionRequest) -> None:
 
 
 def forget_first_probes(cib: Cib, node: str) -> None:
-    """Drop the first probes of a node that left before answering them. A mere probe is no reason to think that anything
-    runs there.
+    """Drop the history of each resource whose first probe was still pending when the node left.
+
+    A pending probe alone is no reason to think that the resource runs there.
     """
     state = find_node_state(cib, node)
     for history in (
@@ -271,7 +272,7 @@ def forget_first_probes(cib: Cib, node: str) -> None:
 
 
 def newest_record(resource: Element) -> Element | None:
-    """Return the newest operation record of a resource. `resource` is its history, an `lrm_resource`."""
+    """Return the newest operation record in an `lrm_resource` element."""
     records = resource.iterchildren("lrm_rsc_op")
     return max(
         records,

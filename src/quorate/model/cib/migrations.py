@@ -2,10 +2,11 @@
 
 A migration appears in the histories of two nodes, and the source records `migrate_to` before the target reports
 anything. This module decides where the resource may be in between, and when the records of a migration can be dropped.
-Log entries are ordered, so no clock is needed: until the target has a result of its own, its history of the resource
-names the source (`ARRIVING_FROM_ATTRIBUTE`).
-
 `core/scheduler/facts/history_migration` interprets the records.
+
+From `migrate_to` until the target reports a result of its own, the target's history of the resource names the source in
+`ARRIVING_FROM_ATTRIBUTE`. No clock is needed for this, because all nodes apply the results in the order of the
+replicated log.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ _REPORTING_OPERATIONS = frozenset({"start", "stop", "monitor", "migrate_from"})
 
 
 def mark_migration_target(cib: Cib, resource: str, operation: str, endpoints: Mapping[str, str | None]) -> None:
-    """On a `migrate_to`, mark in the target's history that the resource may be arriving, which outdates that history.
+    """If the operation is `migrate_to`, mark the resource as arriving in the target's history, whose records are now
+    out of date.
 
     `endpoints` holds migrate_source and migrate_target.
     """
@@ -112,8 +114,8 @@ def _migration_record(history: Element | None, operation: str, peer_node: str) -
 
 
 def assume_arrived(cib: Cib, node: str) -> None:
-    """Record in a node's history that all resources migrating to it have arrived, because it has left and cannot be
-    asked.
+    """Record that all resources that were migrating to a node have arrived. This is for a node that has left the
+    cluster and cannot be asked.
     """
     state = find_node_state(cib, node)
     for history in (

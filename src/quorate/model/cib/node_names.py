@@ -37,7 +37,7 @@ class NodeReference(msgspec.Struct, frozen=True, kw_only=True):
     """A reference to a node in the configuration."""
 
     id: str  # The ID of the constraint, fencing level or resource.
-    what: Said  # A description of the reference, as a localized message or plain text.
+    what: Said  # a localized message or plain text
     # True if it certainly refers to the node. False if a value merely contains the name as a word.
     is_certain: bool = True
 

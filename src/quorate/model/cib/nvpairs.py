@@ -187,6 +187,6 @@ def _ambiguous_pair_error(name: str, matches: list[Element]) -> CibError:
             what=say("configuration.several-pairs", name=name, ids=ids),
             exit_code=ExitCode.MULTIPLE,
             place=Location(element="nvpair"),
-            remedy=say("configuration.tell-which"),
+            remedy=say("configuration.tell-which"),  # "tell-which": select one of the pairs by its ID
         )
     )

@@ -444,6 +444,7 @@ def _replace_from_cib(edit: Edit, operation: Operation, new: Element) -> None:
             ExitCode.OLD, say("configuration.older", offered=str(new_version), present=str(current_version))
         )
     if new.find("configuration") is None:
+        # the new CIB has no configuration section
         raise _RefusedError(ExitCode.CONFIG, say("configuration.bare"))
     if new.find("status") is None:
         new.append(copy.deepcopy(edit.cib.status))
@@ -510,8 +511,9 @@ class _DeletionFinder:
             and "id" not in pattern.attrib
             and _has_attributes(self._start, attributes)
         ):
-            # Return the deleted section, so that deleting it again is refused. All nodes apply the same operation, so
-            # the outcome must be the same in every release.
+            # Return the section although it is already deleted, so that the second deletion is refused. This behaviour
+            # must not change: nodes that run different quorate versions apply the same operation, and must get the same
+            # result.
             return self._start
         key = (str(pattern.tag), frozenset(attributes))
         if key not in self._remaining:

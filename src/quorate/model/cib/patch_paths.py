@@ -32,7 +32,8 @@ Key = tuple[str, str, str]
 
 
 class _Step(msgspec.Struct):
-    tag: str  # One step of a path: the tag, and the (attribute, value) pairs that must match.
+    """One step of a path: a tag, and the (attribute, value) pairs that must match."""
+    tag: str
     tests: list[tuple[str, str]]
 
     @property
@@ -106,7 +107,8 @@ class PathFinder:
             return
         for key in old_keys[1:]:
             index[key].pop(element, None)
-        # The document order decides which comes first, so the index must be rebuilt.
+        # If a sibling has the same key, the two must be listed in document order. So drop the index and let it be
+        # rebuilt.
         if any(index.get(key) for key in keys[1:]):
             del self._children[parent]
             return

@@ -378,8 +378,8 @@ def _create_and_move(edit: Edit, placements: list[tuple[Element, Element]]) -> N
             child_list.parked_count -= 1
             if (
                 target in moved_elements or index < 0
-                # This happens only if an element is named twice. All nodes apply the same patch set, so the outcome must be
-                # the same in every release.
+                # This happens only if the patch set moves an element twice. The result must not change: nodes that run
+                # different quorate versions apply the same patch set, and must get the same document.
             ):
                 siblings = [sibling for sibling in parent if sibling is not target]
                 edit.move(

@@ -1,7 +1,7 @@
 """XPath support for the CIB: searches with bounded cost, and changes based on a search result.
 
-A *quick* search is one that the manager (quorate's main daemon) may evaluate itself, because its time is linear in the
-size of the document. A *test* is a condition in an XPath predicate, such as `@name='x'`.
+A search is *quick* if its time is linear in the size of the document. The manager (quorate's main daemon) evaluates
+only those. A *test* is a condition in an XPath predicate, such as `@name='x'`.
 """
 
 from __future__ import annotations
@@ -18,13 +18,12 @@ from quorate.model.patterns import lazy_pattern
 from .document import Element, is_comment
 from .edit import element_path, xpath_literal
 
-# This part defines which searches are quick (`is_quick`). All other searches run in the client's process, where they
-# delay nobody else. A change names the elements that were found by their IDs, so that every node changes the same
-# elements without searching.
-#
 # A quick search is a path of names with attribute tests, such as `//node_state[@uname='n1']//nvpair[@name='x']`. Each
-# part that begins with `//` is evaluated separately, which keeps the time linear; libxml2 would compare all matches
+# segment that begins with `//` is evaluated separately, which keeps the time linear; libxml2 would compare all matches
 # with each other.
+#
+# All other searches run in the client's process, where they delay nobody else. A change then names the matches by their
+# IDs, so that every node changes the same elements without searching.
 
 
 LENGTH_MAX = 4_096
@@ -56,7 +55,8 @@ class _Segment(msgspec.Struct):
 def is_quick(search: str, tests: re.Pattern[str] = TESTS) -> bool:
     """Return whether `quick_search` can evaluate a search.
 
-    `tests` matches what is allowed in brackets. A change can identify its matches only by the values in TESTS.
+    `tests` matches the tests that are allowed in brackets. A search for a change must use the default, `TESTS`, because
+    a change can identify its matches only by such attribute values.
     """
     return _parse_segments(search, tests) is not None
 
@@ -64,7 +64,7 @@ def is_quick(search: str, tests: re.Pattern[str] = TESTS) -> bool:
 def quick_search(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> list[Element] | None:
     """Return the matches of a quick search in document order. An attribute stands for its element.
 
-    Return None for any other search, and if libxml2 refuses it, which has limits of its own.
+    Return None if the search is not quick, or if it exceeds a limit of libxml2.
     """
     parts = _parse_segments(search, tests)
     if parts is None:
@@ -155,7 +155,10 @@ def affected_matches(kind: str, matches: list[Element]) -> list[Element]:
 
 
 def single_match_path(elements: list[Element], search: str) -> str | None:
-    """Return a path that replaces a search with a single match, or None if a patch set is needed instead (`deletion_patch`)."""
+    """Return a path by IDs that can be sent instead of a search that matched exactly one element.
+
+    Otherwise return None; the caller then needs a patch set (`deletion_patch`).
+    """
     return _guarded_path(elements[0], search) if len(elements) == 1 and not is_comment(elements[0]) else None
 
 
@@ -175,7 +178,7 @@ def deletion_patch(elements: list[Element], search: str) -> bytes:
 def _guarded_path(element: Element, search: str) -> str:
     """Return an element's path by IDs, with the attribute values that the search tested.
 
-    If another change modifies those first, the path matches nothing.
+    If another change modifies those attributes first, the path matches nothing.
     """
     if is_comment(element):
         return element_path(element)

@@ -1,13 +1,15 @@
-"""Private node attributes (`attrd_updater --private`). All cluster members store them in the node's state, but they are
-hidden from users. A *member* is a full cluster node, as opposed to a remote node.
+"""Private node attributes (`attrd_updater --private`): stored in the node's state on all members, but hidden from
+users.
 
-Private attributes have the same lifetime as transient ones. Clients that read or change the configuration or the status
-get the document without them (`without_private`), and so does the scheduler.
+A *member* is a full cluster node, as opposed to a remote node. Private attributes have the same lifetime as transient
+ones. The scheduler, and clients that read or change the CIB, get the document without them (`without_private`).
 
-Whether an attribute is private is decided by the rules of the replicated log, which have version numbers:
-- Since the version `MEMBERS_PRIVACY` (`set_attribute`), an attribute is private on all members or on none, and the
-  member that sets it first decides. If the members have a private attribute of that name, it is private on remote nodes
-  too. For any other name, a remote node decides for itself alone.
+All members must apply the replicated log in the same way, so the rules for applying it are versioned. Which attributes
+are private depends on that version:
+
+- Since version `MEMBERS_PRIVACY` (`set_attribute`), an attribute is private on all members or on none, and the member
+  that sets it first decides. A name that is private on the members is private on remote nodes too. For any other name,
+  each remote node decides for itself.
 - Before that version (`is_private`, `can_become_private`), the first node that set the attribute decided for all, even
   if it was a remote node.
 """
@@ -82,8 +84,9 @@ def is_private_on(cib: Cib, node: str, name: str) -> bool:
 def set_attribute(
     cib: Cib, node: str, name: str, value: str | None, set_type: str, set_id: str | None, *, private_requested: bool
 ) -> bool:
-    """Set an attribute, or delete it if `value` is None, as private or public by the rule `MEMBERS_PRIVACY`. Return
-    whether anything changed.
+    """Set an attribute, or delete it if `value` is None. Return whether anything changed.
+
+    The attribute becomes private or public by the rules since version `MEMBERS_PRIVACY` (see the module docstring).
     """
     is_remote = _is_remote(cib, status.find_node_state(cib, node), node)
     private_pairs = _pairs_of_members(cib, (status.PRIVATE_SET_TAG,), name)
@@ -94,7 +97,7 @@ def set_attribute(
         or name in INTERNAL_ATTRIBUTE_NAMES
         or any(pair.get(_REQUESTED_BY_MEMBER) for pair in private_pairs)
     ):
-        # An earlier release may have hidden it at a remote node's request.
+        # No member asked for it to be private. An earlier release may have made it private at a remote node's request.
         changed, private_pairs = _make_public(cib, private_pairs), []
     stays_private = bool(private_pairs) or (is_remote and _find_private_pair(cib, node, name) is not None)
     if not stays_private and not (

@@ -19,9 +19,9 @@ from .status import INFINITY
 EVENT_OPTION = "monitor-on-event"
 RECOVERY_META = "recovery"  # The meta attribute that carries the prediction in requests to a remote node.
 
-# The kinds of recovery. "polled": monitoring on events is turned off. "restart": the service is restarted on its node.
-# "move": it has to leave its node. "lasting": the cluster cannot undo the recovery, as with a promotion elsewhere, a
-# fenced node or a blocked service.
+# The kinds of recovery. "polled": `monitor-on-event` is off, so only the regular monitor counts. "restart": the service
+# is restarted on its node. "move": the service has to leave its node. "lasting": the cluster cannot undo the recovery,
+# as with a promotion elsewhere, a fenced node or a blocked service.
 Recovery = Literal["polled", "restart", "move", "lasting"]
 
 _PROMOTED_RC = 8

@@ -56,9 +56,10 @@ def remote_names(cib: Cib) -> frozenset[str]:
 
 
 def min_rules_version(cib: Cib) -> int:
-    """Return the version of the replicated log's rules that every cluster node must support if there are remote nodes.
+    """Return the lowest version of the rules for applying the replicated log that supports this CIB's remote nodes.
 
-    `BUNDLES` and `REMOTE_NODES` are the versions that introduced those features.
+    Every cluster node must support that version. `BUNDLES` and `REMOTE_NODES` are the versions that introduced those
+    features.
     """
     return BUNDLES if has_guest_nodes(cib) else REMOTE_NODES
 

@@ -27,7 +27,7 @@ REPORTS_MAX = 200
 
 
 def validate(cib: Cib) -> list[Diagnostic]:
-    """Return the errors of the document in document order, at most REPORTS_MAX."""
+    """Return the errors of the document in document order, at most `REPORTS_MAX`."""
     if _is_validation_disabled(cib):
         return []
     reports, ids = _check_root(cib), _IdOwners(cib)
@@ -188,7 +188,9 @@ def _check_children(element: Element, grammar: ElementGrammar) -> list[Diagnosti
 
 
 def _check_id(ids: _IdOwners, element: Element, *, is_new: bool) -> Iterable[Diagnostic]:
-    """Report a duplicate ID. The later element is at fault, or with `is_new` this element, regardless of its position."""
+    """Report an ID that two elements define. The error is reported for the later one, or, with `is_new`, always for
+    this element.
+    """
     id = element.get("id")
     if id is None or element.tag in NON_UNIQUE_ID_TAGS:
         return

@@ -2,11 +2,11 @@
 
 Usually a node may start or promote a resource only when failover is safe: it has quorum, and every lost node has been
 fenced or has had the time to stop its services. Only an explicit `requires` in the configuration relaxes that. The
-default value of `requires` does not. The default is `quorum` even in a cluster that waits for lost nodes instead of
-fencing them, and there the wait must not be skipped.
+default value does not, because it is `quorum` even in a cluster that waits for lost nodes instead of fencing them, and
+such a cluster must not skip the wait.
 
-The scheduler writes the lower requirement into the meta attributes of the action, and the controller and the executor
-read it there. An earlier release ignores it, and waits.
+The scheduler writes the relaxed requirement into the meta attributes of the action, where the controller and the
+executor read it. Earlier quorate versions ignore it, and wait.
 
 Source: Pacemaker Explained, the resource meta attribute `requires`.
 """

@@ -40,7 +40,7 @@ RC_UNKNOWN = 193  # The return code of a pending operation.
 # Pacemaker's "direct nack": the operation was not executed, and nothing is known to have changed.
 RC_REFUSED = 99
 INFINITY = 1_000_000
-HISTORIES_MAX = 20_000  # The size limit of the cache `Cib.histories`.
+HISTORIES_MAX = 20_000
 SET_TYPES = ("instance_attributes", "utilization")
 PRIVATE_SET_TAG = "private_attributes"  # See the module `private`.
 # The children of a node_state that hold the node's history and attributes.
@@ -217,10 +217,10 @@ def effective_rc(rc: int) -> int:
 
 
 def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_SET, at: int = 0) -> bool:
-    """Record that an operation is pending. This ignores `record-pending`, because the next transition is computed from
+    """Record that an operation is pending, whatever `record-pending` says, because the next transition is computed from
     the record.
 
-    `at` is the time in wall-clock seconds, if every replica knows it.
+    `at` is the time in wall-clock seconds, or 0 if not every replica knows it.
     """
     if request.operation in _UNRECORDED_OPERATIONS:
         return False
@@ -249,7 +249,7 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
     history = _ensure_history(cib, request.node, request.resource, request.agent_class, request.provider, request.agent)
     if (
         bundles.NODE in request.meta and "container" in request.meta
-    ):  # Once the replica is deleted, nothing else shows which container the connection led to.
+    ):  # Once a bundle's replica is deleted, nothing else shows which container the connection led to.
         history.set("container", request.meta["container"])
     record_id = _success_record_id(request.resource, request.operation, request.interval_ms)
     return _write_operation(history, record_id, values)
@@ -315,7 +315,7 @@ def drop_pending_records(cib: Cib, node: str, running_keys: Collection[str] = ()
     """Drop a node's pending records, except those whose transition key is in `running_keys`.
 
     The dropped requests became void at a membership change, or were lost when the node's manager daemon exited. The
-    state of their resources is then unknown, so those are probed.
+    state of their resources is then unknown, so the resources are probed.
     """
     state = find_node_state(cib, node)
     changed = False
@@ -329,8 +329,8 @@ def drop_pending_records(cib: Cib, node: str, running_keys: Collection[str] = ()
 def _forget_record(record: Element) -> None:
     """Remove the record of an operation.
 
-    If it is the last operation, the resource's whole history is dropped, because an older monitor alone would be
-    misleading.
+    If it is the `_last_0` record, clear the resource's whole history and mark it for probing, because an older monitor
+    record alone would be misleading.
     """
     history = record.getparent()
     if history is not None and record.get("id", "").endswith("_last_0"):
@@ -349,8 +349,8 @@ def pending_keys(cib: Cib, node: str) -> tuple[str, ...]:
 
 
 def request_digest(request: ActionRequest, excluded_names: Collection[str] = ()) -> str:
-    """Return the `op-digest` of a request. With the secret parameters in `excluded_names`, it is the digest of what is not
-    secret.
+    """Return the `op-digest` of a request. Pass the secret parameters in `excluded_names` to leave them out of the
+    digest.
     """
     parameters = {name: value for name, value in request.parameters.items() if name not in excluded_names}
     if request.interval_ms:
@@ -491,7 +491,7 @@ def _lookup_history(cib: Cib, state: Element, node: str, id: str) -> Element | N
 
 
 def _is_monitor_of_sought(cib: Cib, operation: ActionRequest | ActionResult) -> bool:
-    """Return whether this is a recurring monitor of a sought resource.
+    """Return whether this is a recurring monitor of a resource that is waiting for a probe (a sought one).
 
     Such a monitor was requested before the history was cleared, and does not show with which parameters the resource
     runs.

@@ -15,25 +15,25 @@ from quorate.model.words import message_or_fallback
 
 from .document import Element
 
-# The mark of a pending operation that this cluster has requested. Pacemaker writes pending records too, but its
-# executor may have lost them, whereas quorate's are in the replicated log and end exactly once. The scheduler relies on
-# that, so it must be able to tell them apart.
+# Pending. Pacemaker writes pending records too, but its executor may have lost those operations. quorate's are in the
+# replicated log and complete exactly once. The scheduler relies on that, so it must be able to tell the two apart.
 
 PENDING_ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text in Pacemaker's format.
 
 
-# The marks of a resource that was never seen running on a node: the probe after the node's boot failed, and perhaps the
-# following stop too. An agent may need something that starts later than the cluster, such as a daemon or a mount. Its
-# failure is then no reason to think that the resource runs there, least of all while it runs on another node. So the
-# records of such a probe and stop are marked. This is safe only if the cluster cannot have started the resource there
-# unnoticed. `FOLLOWED_SINCE_BOOT` on the node's state shows that: it says that the replicated log has everything that
-# the cluster has done on the node since its boot. `core/replication/unseen` writes the marks, and
-# `core/scheduler/facts/unseen` interprets them.
+# Never seen. An agent may need something that starts later than the cluster, such as a daemon or a mount. The probe
+# after a node's boot then fails, and perhaps the following stop too. Those failures are no reason to think that the
+# resource runs there, least of all while it runs on another node. So the records of that probe and stop are marked as
+# never seen.
+#
+# This is safe only if the cluster cannot have started the resource there unnoticed. So the node's state must have
+# `FOLLOWED_SINCE_BOOT`, which says that the replicated log holds everything that the cluster has done on the node since
+# its boot. `core/replication/unseen` writes the marks, and `core/scheduler/facts/unseen` interprets them.
 
 FOLLOWED_SINCE_BOOT = "followed-since-boot"  # An attribute of a node_state.
 NEVER_SEEN = "never-seen"  # An attribute of an operation record.
 NEVER_SEEN_SUSPENDED = (
-    # Replaces NEVER_SEEN while a node of an earlier release is in the cluster. Only the scheduler uses it.
+    # Replaces `NEVER_SEEN` while a node of an earlier release is in the cluster. Only the scheduler uses it.
     "never-seen-before"
 )
 RETRY_COUNT, RETRIED_AT = (
@@ -50,8 +50,8 @@ RESOLVES_NEVER_SEEN = (
 NEVER_SEEN_HERE, SERVED_ELSEWHERE = (
     "here",
     "served-elsewhere",
-    # The values of NEVER_SEEN. SERVED_ELSEWHERE means that another node was running the resource while this node was
-    # asked to stop it.
+    # The values of `NEVER_SEEN`. `SERVED_ELSEWHERE` means that another node was running the resource while this node
+    # was asked to stop it.
 )
 
 
@@ -73,10 +73,10 @@ def is_served_elsewhere(history: Element) -> bool:
     )
 
 
-# The mark of a resource whose history on a node was cleared although it may run there. A configured resource is probed
-# wherever it has no history. But one that was deleted or renamed while running would not be probed, and the removed
-# record may have been the last trace of it. So its history stays as an empty `lrm_resource` with a mark, until its next
-# operation there is recorded. The scheduler probes it with the agent that it had when it ran
+# Sought. A resource's history on a node may be cleared although the resource may still run there. A configured resource
+# is probed wherever it has no history. But one that was deleted or renamed while running would not be probed, and its
+# history may have been the last trace of it. So the history stays as an empty `lrm_resource` with the sought mark,
+# until the next operation there is recorded. The scheduler probes the resource with the agent that it had when it ran
 # (`core/scheduler/actions/probes`).
 
 SOUGHT = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.

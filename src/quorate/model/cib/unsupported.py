@@ -1,8 +1,8 @@
 """Detect valid Pacemaker configuration that quorate does not support: resources inside rkt bundles, and the DLM (the
 kernel's distributed lock manager).
 
-Changes that add such resources are refused. Of those that are already stored, resources in rkt bundles stay in the
-configuration but are not run (rkt is no longer developed), whereas DLM resources are run.
+Changes that add such resources are refused. If the CIB already has them, they stay in it. DLM resources are then run,
+but resources in rkt bundles are not (rkt is no longer developed).
 """
 
 from __future__ import annotations
@@ -62,8 +62,8 @@ def _rkt_resources(top: Element) -> Iterator[tuple[str, Sentence]]:
             yield primitive.get("id") or "", say("configuration.in-bundle")
 
 
-# Resources that are the kernel's distributed lock manager (DLM), or need it. It does not work with quorate
-# (docs/compatibility.md). dlm_controld needs Corosync, and requests the fencing of a lost node through a socket of
+# The functions below find resources that are the DLM or need it. The DLM does not work with quorate
+# (docs/compatibility.md): dlm_controld needs Corosync, and requests the fencing of a lost node through a socket of
 # Pacemaker's fencer. Without an answer there, its locks block for ever on all nodes, and so does every file system that
 # uses them.
 

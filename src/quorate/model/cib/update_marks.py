@@ -1,10 +1,11 @@
 """The state of a rolling update in the CIB, and its marks for the scheduler (docs/decisions/0410).
 
-The state is in an internal property set, which clients cannot read or replace (`core/replication/guard`).
+The state is in an internal property set, which clients cannot read or replace (`core/replication/guard`). The same set
+holds two marks for the scheduler. One names the node that is being drained. The other names the services that prefer an
+updated node, so that they are tested there. The marks are separate from `standby`, which belongs to the user.
 
-The same set holds the marks: the node that is being drained, and the services that prefer an updated node so that they
-are tried there. Clients that read the CIB find the same marks on each `node_state`, so that their scheduler decides as
-the cluster's does. The marks are separate from `standby`, which belongs to the user.
+In a client's copy of the CIB, the marks are attributes of `node_state` instead, so that a scheduler run by the client
+decides as the cluster's does.
 """
 
 from __future__ import annotations
@@ -88,7 +89,7 @@ def drained_node(root: Element) -> str:
 
 
 def preferred_nodes(root: Element) -> list[tuple[str, str]]:
-    """Return (service, node) for each node that an update prefers for a service, from either kind of document."""
+    """Return (service, node) for each node that an update prefers for a service. `root` is as for `drained_node`."""
     from_set = [
         pair.partition("=")[::2]
         for pair in _update_property(root.find("configuration/crm_config"), _PREFERRED_MARK).split()

@@ -66,7 +66,7 @@ class GroupMessage(msgspec.Struct, frozen=True, kw_only=True, tag="group-message
 
     sender: str
     payload: bytes
-    token: int | None = None  # The token of the GroupSend on the sender's own node, else None.
+    token: int | None = None  # The token of the `GroupSend` on the sender's own node, else None.
 
 
 class GroupLost(msgspec.Struct, frozen=True, kw_only=True, tag="group-lost"):

@@ -124,7 +124,8 @@ class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
     view: View | None
     links: tuple[LinkStatus, ...]
     counters: dict[str, int]
-    # As in `Reconfigured`. It is -1 from a release that would close the connection on a `Reconfigure`.
+    # The epoch of the settings that the engine uses. It is -1 if the engine is of a release that would close the
+    # connection on a `Reconfigure`.
     epoch: int = -1
 
 
@@ -147,8 +148,8 @@ class Reconfigured(msgspec.Struct, frozen=True, kw_only=True, tag="reconfigured"
 
 
 class NewerSettingsSeen(msgspec.Struct, frozen=True, kw_only=True, tag="settings-heard"):
-    """A peer that shares no view with this node uses newer settings. They affect only which nodes the engine may talk
-    to.
+    """A peer that shares no view with this node uses newer settings. Those settings affect only which nodes the engine
+    may talk to.
     """
 
     agreed: Agreed  # The settings that all nodes share, as that peer has them.

@@ -146,8 +146,9 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     flags: int  # The FLAG_* bits, and the method by which the link sends.
     hears: tuple[int, ...]  # The peers that are up on any link.
     hears_here: tuple[int, ...] | None  # The peers that are up on this link; None if the same as `hears`.
-    # The heard peers whose state matches the sender's, so that they need no row in `rows`. Such a peer has the sender's
-    # view, hears the same nodes (counting itself), and is not returning from a pause. None means all heard peers.
+    # The heard peers whose state matches the sender's, so that they need no entry in `rows`. Such a peer has the
+    # sender's view, hears the same nodes (counting itself), and is not returning from a pause. None means all heard
+    # peers.
     matching_peers: tuple[int, ...] | None = msgspec.field(name="alike")
     rows: tuple[RelayedRow, ...]  # The state of the other heard peers.
     # For a few peers in turn: (peer, the last `timestamp_us` heard from it on this link, microseconds since then).
@@ -155,7 +156,7 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     received: int  # The sender has received the messages of `view` up to this number.
     top: int  # From the coordinator: the highest number that it has assigned.
     stable: int  # From the coordinator: the highest number that all members have received.
-    # The sender's seniority: the counter of the view since which it has been together with its current peers
+    # The counter of the view since which the sender has been together with its current peers
     # (core/membership/conclusion.py).
     since: int = 0
     # The `since` of each node in `matching_peers`, minus the sender's. Empty if all equal the sender's.
@@ -175,7 +176,7 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
         return node in (self.hears if self.hears_here is None else self.hears_here)
 
     def matching_peers_with_since(self) -> list[tuple[int, int]]:
-        """Return (node, since) for each node of `matching_peers`."""
+        """Return (node, seniority) for each node of `matching_peers`."""
         nodes = self.hears if self.matching_peers is None else self.matching_peers
         return [
             (node, self.since + offset)
@@ -189,7 +190,7 @@ FLAG_REFORM: Final = 2
 FLAG_SLOW_LINKS: Final = 4  # The sender reaches some member of its view only over slow links.
 FLAG_FROZEN: Final = 8  # The sender is taking part in a round.
 NODE_FLAGS_MASK: Final = 15  # The mask of the flags above. The remaining bits describe the link.
-METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in METHODS, counted from 1.
+METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in `METHODS`, counted from 1.
 FLAG_LARGE_LOST: Final = 128  # The sender does not receive the large heartbeats of some peer on this link.
 METHODS: Final = ("udp", "multicast", "broadcast", "serial")
 
@@ -330,14 +331,15 @@ class OrderProgress(_Packet, frozen=True, array_like=True, gc=False, tag=10):
 
 
 class Fetch(_Packet, frozen=True, array_like=True, gc=False, tag=11):
-    """A request to a source that an Install names, for these inclusive ranges of the old view."""
+    """A request for blocks of the old view, by inclusive ranges. It goes to one of the sources that an `Install` names.
+    """
 
     view: ViewKey
     ranges: tuple[tuple[int, int], ...]
 
 
 class FetchReply(_Packet, frozen=True, array_like=True, gc=False, tag=12):
-    """The reply to Fetch: blocks of the old view, numbered from `first`."""
+    """The reply to `Fetch`: blocks of the old view, numbered from `first`."""
 
     view: ViewKey
     first: int

@@ -183,6 +183,7 @@ def _check_fenceable(
         names = tuple(sorted({device.id for way in configured_ways for device in way}))
         return UnfenceableNode(
             node=node,
+            # none of these devices would really stop the node
             reason=say("devices.ends-nobody", devices=names),
             remedy=say("devices.give-one-that-ends", node=node),
         )
@@ -237,6 +238,7 @@ def _level_findings(cib: Cib, devices: dict[str, Device]) -> Iterator[Sentence]:
         level_id = level.get("id") or "fencing-level"
         for name in (part.strip() for part in (level.get("devices") or "").split(",")):
             if name and name not in devices and name != "watchdog":
+                # the level is skipped, because this is not an enabled fence device
                 yield say("devices.level-passed", level=level_id, device=name)
         index = level.get("index") or ""
         if not index.isdecimal() or not 1 <= parse_digits(index) <= LEVEL_INDEX_MAX:
@@ -260,6 +262,7 @@ def _device_option_findings(device: Device) -> Iterator[Sentence]:
         name = f"pcmk_{action}_timeout"
         if name in options and (parse_interval_ms(options[name], None) or 0) <= 0:
             fallback = _FALLBACK_TIMEOUTS.get(action, "stonith-timeout")
+            # the timeout is not a valid duration
             yield say("devices.no-time", device=device.id, option=name, value=options[name], instead=fallback)
         name = f"pcmk_{action}_retries"
         if name in options and not options[name].isdecimal():

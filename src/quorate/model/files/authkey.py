@@ -56,6 +56,7 @@ def check_and_parse(data: bytes, *, mode: int, owner_uid: int, reader_uid: int, 
     if not stat.S_ISREG(mode):
         raise AuthKeyError(source, with_remedy(say("keys.not-regular"), say("keys.name-file")))
     if mode & 0o077:
+        # others than the owner have access to the file
         problem = say("keys.open", mode=f"{stat.S_IMODE(mode):04o}")
         raise AuthKeyError(source, with_remedy(problem, say("keys.close", file=source)))
     if owner_uid not in (0, reader_uid):

@@ -70,7 +70,7 @@ class ParseProblem(msgspec.Struct, frozen=True, kw_only=True):
 
     file: str = ""  # "" for the text that was passed without a name.
     line: int  # 0 if the problem concerns the whole file.
-    what: Sentence  # The problem, as a localized message (which `say` builds from its code).
+    what: Sentence  # a localized message, which `say` builds from its code
 
 
 class KeepalivedConf(msgspec.Struct, frozen=True, kw_only=True):
@@ -213,10 +213,11 @@ def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[_L
     for number, raw_line in enumerate(text.removeprefix(_BOM).split("\n"), start=1):
         content = _without_comment(raw_line)
         if number == 1 and content and text.startswith(_BOM):
-            message = say("vrrp.marked")
+            message = say("vrrp.marked")  # the file begins with a byte order mark
             parser.add_problem(_Line(file, 1), message)
             content = _BOM + content
         elif characters := invisible_names(content):
+            # the line has invisible characters
             parser.add_problem(_Line(file, number), say("vrrp.unseen", characters=characters))
         if continued_name:
             definitions[continued_name] = f"{definitions[continued_name]}\n{_definition_value(content)}"[:_LINE_MAX]
@@ -266,7 +267,7 @@ def _included_lines(pattern: str, line: _Line, depth: int, parser: _ParserState)
         return
     files = parser.include(pattern, line.file) if parser.include is not None else ()
     if not files and (parser.include is None or not set(pattern) & set("*?[")):
-        parser.add_problem(line, say("vrrp.not-here", file=pattern))
+        parser.add_problem(line, say("vrrp.not-here", file=pattern))  # the included file was not found
     for file, text in files:
         yield from _expanded_lines(text, file, depth, parser)
 
@@ -315,14 +316,14 @@ def _parse_statements(lines: Iterator[_Line], parser: _ParserState) -> list[_Sta
                 _end_statement(words, line, open_blocks[-1][1])
                 words = []
                 if len(open_blocks) == 1:
-                    parser.add_problem(line, say("vrrp.lone-end"))
+                    parser.add_problem(line, say("vrrp.lone-end"))  # a "}" without a "{"
                 else:
                     open_blocks.pop()
             else:
                 words.append(word or quoted or "")
         _end_statement(words, line, open_blocks[-1][1])
     for line, _ in open_blocks[1:]:
-        parser.add_problem(line, say("vrrp.lone-begin"))
+        parser.add_problem(line, say("vrrp.lone-begin"))  # a "{" that is never closed
     return top
 
 

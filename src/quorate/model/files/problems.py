@@ -30,7 +30,7 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
     source: str  # The name of the file.
     line: int  # 0 if unknown.
     key: str
-    what: Said  # What is wrong.
+    what: Said
     remedy: Said
 
     def __str__(self) -> str:

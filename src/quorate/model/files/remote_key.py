@@ -61,6 +61,7 @@ def parse(text: str, source: str) -> RemoteKey:
             continue
         key = _parse_line(fields)
         if key is None:
+            # it is the cluster's key file, or no key file of a remote node
             problem = say("keys.of-cluster" if fields[0] == "key" else "keys.not-of-remote")
             raise AuthKeyError(
                 say("flaws.line-of", element=source, line=number), with_remedy(problem, say("keys.make-remote-anew"))

@@ -39,10 +39,10 @@ class NotText(SaidError):
     """
 
 
-# This name must stay: after an upgrade, a running volume export keeper of an earlier release has its own copy of this
-# module, and the new `toml.py` calls it.
+# Do not rename this function. After an upgrade, a long-running process of an earlier release (the volume export keeper)
+# still has its old copy of this module loaded, and the new `toml.py` calls the function in that copy.
 def text_of(data: bytes) -> str:
-    """Decode a TOML configuration. Raises NotText."""
+    """Decode a TOML configuration. Raises `NotText`."""
     text = decode_text(data)
     return (
         text
@@ -67,7 +67,7 @@ def decode_text(data: bytes, *, errors: str = "strict") -> str:
     """
     encoding = next((name for mark, name in _BYTE_ORDER_MARKS if data.startswith(mark)), "utf-8")
     if encoding == "utf-8" and b"\0" in data[:2]:
-        raise NotText(say("mistakes.no-mark"))
+        raise NotText(say("mistakes.no-mark"))  # UTF-16 without a byte order mark
     if encoding.startswith(("utf-16", "utf-32")):
         errors = "strict"
     try:

@@ -48,7 +48,8 @@ class TomlTooDeepError(TomlSyntaxError):
     """The text nests lists or tables more deeply than the parser can follow."""
 
 
-# This name must stay: after an upgrade, a running volume export keeper of an earlier release loads this file and calls it.
+# Do not rename this function. After an upgrade, a long-running process of an earlier release (the volume export keeper)
+# loads this file and calls it.
 def text_of(data: bytes, source: str, too_long_remedy: Said = WRONG_FILE_REMEDY) -> str:
     """Decode the content of a file, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises SettingsError."""
     if len(data) > FILE_BYTES_MAX:

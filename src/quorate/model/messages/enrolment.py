@@ -1,13 +1,13 @@
 """The protocol by which a new node gets its configuration and key from an existing node (`quorate invite`).
 
-Both run a handshake with the invitation code (`quorate.base.handshake`); after that, all messages are encrypted:
+Both run a handshake with the invitation code (`quorate.base.handshake`). After that, they exchange these encrypted
+messages:
 
-    new node           inviting node
-    Proof        ->                     the sender knows a node's code, and comes from that node's address
-                 <-    Configuration    the inviting node's file, the invited nodes, the key fingerprints
-    Choice       ->                     which node it is; nothing on its disk conflicts with that
-                 <-    Key or Refusal   each node gets the key once
-    Written      ->                     both files are on the disk
+1. New node, `Proof`: it knows a node's code, and connects from that node's address.
+2. Inviting node, `Configuration`: its settings file, the invited nodes, and the key fingerprints.
+3. New node, `Choice`: which node it is. Nothing on its disk conflicts with that.
+4. Inviting node, `Key` or `Refusal`. Each node gets the key only once.
+5. New node, `Written`: both files are on its disk.
 """
 
 from __future__ import annotations

@@ -122,8 +122,8 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
     action_stats: dict[str, ActionStats] = msgspec.field(default={}, name="took")  # How long its agents have taken.
     is_virtual: bool = False
     watchdog_identity: str = ""  # As its driver reports it.
-    # The longest time for which no majority confirmed this node while it ran services (a "renewal" of its promise to
-    # self-fence), as in its `StatusReply`.
+    # The longest time for which no majority confirmed this node while it ran services, as in its `StatusReply`. Each
+    # such confirmation renews the node's promise to self-fence.
     renewal_gap_ms: int = 0
 
 
@@ -158,8 +158,8 @@ class Follow(msgspec.Struct, frozen=True, kw_only=True, tag="follow"):
 class SeeOut(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
     """Drain and stop the node `node`, and remove it from the settings.
 
-    The answer is the reason why that is not possible, or "" when it is done. The answer "" never arrives, because the
-    node that sent the request is the one that has been stopped.
+    The node that is to be removed sends this request. The answer is the reason why that is not possible. On success the
+    answer is "", but it never arrives, because the sender has been stopped by then.
     """
 
     node: str

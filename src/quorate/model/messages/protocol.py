@@ -483,8 +483,8 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     updates: Updates | None = None  # None if this user may not see it, or from a release without updates.
     # A node may act on `updates`, because they are committed and all members know them.
     is_update_committed: bool = msgspec.field(default=False, name="update_stands")
-    # For each node that is or may be up, the leader keys that its programs hold in the key-value store of a two-node
-    # cluster.
+    # For each node that is or may be up, the leader keys that its programs (such as Patroni) hold in the key-value
+    # store of a two-node cluster.
     won: tuple[tuple[str, WonKeysReport], ...] = ()
     promises: tuple[NodePromise, ...] = ()  # Empty in a cluster without a watchdog or an arbiter.
     # The longest time without a renewal while this node was running services, since the process that feeds its watchdog

@@ -77,8 +77,8 @@ class Allowed(msgspec.Struct, frozen=True, kw_only=True, tag="allowed"):
     """
 
     token: int
-    keep: bool  # Services may keep running.
-    take_over: bool  # Services may be started.
+    keep: bool
+    take_over: bool
     why: str = ""
 
 
@@ -89,7 +89,7 @@ class Committed(msgspec.Struct, frozen=True, kw_only=True, tag="committed"):
 
 
 class ActionOutcome(msgspec.Struct, frozen=True, kw_only=True, tag="outcome"):
-    """The result of an action. It is resent until it is `Recorded`."""
+    """The result of an action. It is resent until the host answers with `Recorded`."""
 
     entry: ActionResult
 

@@ -102,7 +102,7 @@ class AuthenticatedUser(msgspec.Struct, frozen=True, kw_only=True):
     # Set for a session that was opened with the link of an alert: the only incident that it may see. Such a session
     # does not belong to a user.
     incident: str = ""
-    client: str = ""  # The key under which its requests are rate-limited.
+    client: str = ""
     is_restricted: bool = False  # ACLs limit what the user may do.
 
 

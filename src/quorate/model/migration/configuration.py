@@ -1,10 +1,10 @@
 """Build the first CIB of a cluster that is migrated from Pacemaker: its configuration in maintenance mode, and what
 runs on each node.
 
-Until its new cluster software has started, each node counts as one that left with services running
-(docs/decisions/0260). The services are then found where they run, and none is started elsewhere meanwhile. A node that
-has not switched its software yet cannot be reached by quorate, and must not be fenced for that. So startup fencing is
-paused together with resource management (`PAUSE_OPTIONS`).
+Until quorate has started on a node, the node counts as one that left the cluster with services running
+(docs/decisions/0260). So none of its services is started elsewhere before it has joined and reported them. quorate
+cannot reach a node that still runs Pacemaker, and must not fence it for that. So startup fencing is paused together
+with resource management (`PAUSE_OPTIONS`).
 
 This module also reports what behaves differently in quorate. Each `Difference` has a localized message, which `say`
 builds from its code.
@@ -130,6 +130,7 @@ def _convert_status(cib: Cib, members: Sequence[Member]) -> None:
 def configuration_differences(pacemaker_cib: Cib, members: Sequence[Member], now: int) -> Iterator[Difference]:
     """Yield the parts of the configuration that have no effect in quorate, or are left out."""
     for name, problem in unsupported_resources(pacemaker_cib):
+        # the resource is kept, but not run
         yield Difference(place=name, consequence=say("migration.rests", problem=problem))
     for name, problem in dlm_resources(pacemaker_cib.configuration):
         yield Difference(place=name, consequence=problem)

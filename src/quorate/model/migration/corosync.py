@@ -95,6 +95,7 @@ def convert(
     except SettingsError as error:
         first_problem = error.problems[0]
         raise MigrationError(
+            # the converted settings are not valid
             say("migration.unfit", file=known_members.source, key=first_problem.key, problem=first_problem.advice)
         ) from None
     return ImportedSettings(text=text, settings=settings, members=tuple(members), differences=tuple(differences))
@@ -148,7 +149,7 @@ def _token_ms(root: Section, node_count: int, source: str, differences: list[Dif
         )
         return TOKEN_MS_DEFAULT
     if not token.isdecimal() or not coefficient.isdecimal():
-        raise import_error(source, say("migration.no-times"))
+        raise import_error(source, say("migration.no-times"))  # token or token_coefficient is not a number
     effective_ms = parse_digits(token) + max(0, node_count - 2) * parse_digits(coefficient)
     token_ms = min(max(effective_ms, TOKEN_MS_MIN), TOKEN_MS_MAX)
     differences.append(Difference(place="totem.token", consequence=say("migration.token", token_ms=token_ms)))
@@ -176,11 +177,11 @@ def _convert_quorum(root: Section, members: Sequence[Member]) -> _QuorumConversi
     waits_for_all = is_on("wait_for_all") if "wait_for_all" in section.values else is_on("two_node") or two_node
     if has_tie_breaker and not waits_for_all and sum(member.votes for member in members) % 2:
         has_tie_breaker = False
-        report("auto_tie_breaker", say("migration.odd-tie"))
+        report("auto_tie_breaker", say("migration.odd-tie"))  # dropped, because the number of votes is odd
     if is_on("two_node") and node_count != 2:
         report("two_node", say("migration.two-node-of-many", count=node_count))
     elif is_on("two_node") and not two_node:
-        report("two_node", say("migration.tie-of-two"))
+        report("two_node", say("migration.tie-of-two"))  # two_node is overruled by auto_tie_breaker
     if is_on("two_node") and not two_node and "wait_for_all" not in section.values:
         report("wait_for_all", say("migration.waits-by-two-node"))
     if two_node:

@@ -61,6 +61,7 @@ def members_of(root: Section, known_members: KnownMembers) -> tuple[list[Member]
     differences = [
         Difference(
             place=say("migration.node", node=member.name),
+            # the old ID is too large, so the node gets a new one
             consequence=say("migration.great-id", former=member.former_id, id=member.id),
         )
         for member in members

@@ -256,6 +256,7 @@ def truncation_warnings(element: etree._Element) -> Iterator[Sentence]:
         for name in _TIME_ATTRIBUTES if descendant.tag == "op" else ("score",):
             text = descendant.get(name) or ""
             if effective_text := (_truncated_time if descendant.tag == "op" else _truncated_number)(text):
+                # only part of the value is read; `counts` is the part that takes effect
                 yield say("values.half-read", name=name, value=text, counts=effective_text)
 
 

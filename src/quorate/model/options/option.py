@@ -90,13 +90,14 @@ def _parse_string(option: Option, text: str) -> str:
 def _parse_boolean(option: Option, text: str) -> bool:
     value = boolean(text)
     if value is None:
-        raise OptionError(say("values.truth", name=option.name, value=text))
+        raise OptionError(say("values.truth", name=option.name, value=text))  # the value is not a boolean
     return value
 
 
 def _parse_number(option: Option, text: str) -> int:
     value = _INFINITIES.get(text, parse_integer(text))
     if value is None:
+        # the value is not a whole number
         raise OptionError(say("values.whole", name=option.name, value=text))
     return value
 
@@ -130,6 +131,7 @@ def _parse_select(option: Option, text: str) -> str:
     for keyword, value in (*((value, value) for value in option.values), *option.synonyms):
         if keyword == text or (not option.is_case_sensitive and keyword.lower() == text.lower()):
             return value
+    # the value is not one of the allowed keywords
     raise OptionError(say("values.listed", name=option.name, value=text, values=option.values))
 
 

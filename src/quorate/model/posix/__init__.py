@@ -1,9 +1,9 @@
 """Linear-time matching of POSIX extended regular expressions, for the patterns that users write in the configuration
 and on command lines.
 
-`compile_pattern(text).search(name)` always takes time proportional to the length of the name times the length of the
-pattern. Python's `re` backtracks, so a single pattern can keep it busy forever. It is still used for constants in the
-code (`model/patterns`).
+The text that a pattern is matched against is called the name. `compile_pattern(text).search(name)` always takes time
+proportional to the length of the name times the length of the pattern. Python's `re` backtracks, so a single pattern
+can keep it busy forever; it is used only for patterns that are constants in the code (`model/patterns`).
 
 `syntax` parses a pattern, `program` compiles it to a nondeterministic automaton (NFA), and this module runs the
 automaton.
@@ -33,7 +33,7 @@ CharSteps = tuple[CharStep, ...]
 class _StateSet:
     """A DFA state: the NFA states reached after some characters, and the kind of the last character (`previous_kind`).
 
-    Anchors depend on that kind. It is WORD, OTHER, or EDGE at the beginning or end of the name.
+    Anchors depend on that kind (see `char_kind`).
     """
 
     __slots__ = ("previous_kind", "next", "closures", "states")

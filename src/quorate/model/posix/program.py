@@ -64,11 +64,11 @@ State = Union[CharStep, AnchorCheck, PositionMark, Fork, End]
 
 
 class Program:
-    """The NFA of a pattern. `begin` is the start state, and `parts` is the number of part ends that are recorded."""
+    """The NFA of a pattern."""
 
     def __init__(self, tree: Node, groups: int) -> None:
         self.states: list[State] = []
-        self.parts = 0
+        self.parts = 0  # the number of part ends that are recorded
         self.groups = min(groups, GROUPS_MAX)
         self._steps = 0
         self.begin = self._build(tree, self._add(End()))
@@ -135,14 +135,15 @@ EDGE, WORD, OTHER = 0, 1, 2  # kinds of neighbour of a position: none, a word ch
 
 
 def char_kind(char: str) -> int:
-    """Return WORD or OTHER for the character next to a position, or EDGE if there is none (`char` is "")."""
+    """Return the kind of the character next to a position: `WORD`, `OTHER`, or `EDGE` if there is none (`char` is "").
+    """
     if not char:
         return EDGE
     return WORD if char == "_" or (char.isascii() and char.isalnum()) else OTHER
 
 
 def anchor_matches(anchor: str, previous_kind: int, next_kind: int) -> bool:
-    """Return whether an anchor matches between two characters of the given kinds (EDGE, WORD or OTHER)."""
+    """Return whether an anchor matches between two characters of the given kinds (see `char_kind`)."""
     match anchor:
         case "^":
             return previous_kind == EDGE

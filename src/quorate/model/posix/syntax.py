@@ -124,7 +124,7 @@ class Parser:
         self._text = text
         self._position = 0
         self._depth = 0
-        self.groups = 0  # the number of capturing groups parsed so far
+        self.groups = 0  # the capturing groups parsed so far
 
     def parse(self) -> Node:
         if len(self._text) > CHARACTERS_MAX:
@@ -188,7 +188,7 @@ class Parser:
         min_count = int(low or 0)
         max_count = int(high) if high else None if comma else min_count
         if max_count is not None and max_count < min_count:
-            raise self._error(say("patterns.times-turned", least=low, most=high))
+            raise self._error(say("patterns.times-turned", least=low, most=high))  # the bounds are reversed
         self._position = end + 1
         return min_count, max_count
 
@@ -211,7 +211,7 @@ class Parser:
         start, number = self._position - 1, 0
         if self._accept("?"):
             if not self._accept(":"):
-                raise self._error(say("patterns.of-perl"), start)
+                raise self._error(say("patterns.of-perl"), start)  # Perl's (?...) syntax
         else:
             self.groups = number = self.groups + 1
         self._depth += 1
@@ -228,6 +228,7 @@ class Parser:
         if not char:
             raise self._error(say("patterns.backslash-last"), self._position - 1)
         if char in "123456789":
+            # a back-reference
             raise self._error(say("patterns.group-again", number=char), self._position - 1)
         self._position += 1
         if char in _ANCHORS:
@@ -266,7 +267,7 @@ class Parser:
         self._position += 1
         last = self._parse_bracket_char()
         if last < first:
-            raise self._error(say("patterns.range-turned", first=first, last=last))
+            raise self._error(say("patterns.range-turned", first=first, last=last))  # the range is reversed
         return ((first, last),)
 
     def _parse_bracket_char(self) -> str:

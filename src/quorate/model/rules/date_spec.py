@@ -18,7 +18,8 @@ from quorate.model.values import parse_digits
 from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
-LOOKAHEAD_DAYS = 40  # if there is no change within this time, the search is repeated then
+# If the result does not change within this many days, the search is repeated after them.
+LOOKAHEAD_DAYS = 40
 _RANGE = lazy_pattern(r"^(\d*)(?:(-)(\d*))?$")
 # The time-of-day fields, as (name, length in seconds, highest value).
 _TIME_FIELDS = (("hours", 3600, 23), ("minutes", 60, 59), ("seconds", 1, 59))

@@ -1,8 +1,8 @@
 """Parses and validates `[[arbiters]]` in quorate.toml, and the keys of [quorum] that may conflict with arbiters.
 
 An arbiter is a third party, such as a quorum device or a shared disk, that helps to decide which partition may
-continue. Its `Nature` says how it helps: it has votes (VOTE), it may object to a partition, or it only delays the
-actions against a lost node (POSTPONE).
+continue. Its `Nature` says how it helps: it has votes (VOTE), it may object to a partition (VETO), or it only delays
+the actions against a lost node (POSTPONE).
 """
 
 from __future__ import annotations
@@ -78,6 +78,9 @@ class ArbiterRules(ABC):
         return options
 
     def _check_times(self, path: Path, arbiter: Arbiter, row: dict[str, Any]) -> None:
+        """Report a lease that is too short to be renewed, voting keys on an arbiter without votes, and a `delay`
+        arbiter whose alarm would come after the failover.
+        """
         is_voting = arbiter.nature is Nature.VOTE
         if arbiter.nature is not Nature.POSTPONE and arbiter.valid_ms <= arbiter.renewal_period_ms:
             self._add_error(

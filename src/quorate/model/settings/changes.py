@@ -1,12 +1,12 @@
 """The changes that commands make to the cluster-wide settings. Each public function takes the current settings
 (`Agreed`) and returns the next ones.
 
-This module decides the side effects of a change (adding a third node or a voting arbiter, which is an external
-tie-breaker, disables `two_node`), assigns node IDs and link numbers, and words the errors for impossible changes. It
-works on the settings as plain TOML values (`Raw`), and the module `raw` validates the result by the rules of
-quorate.toml.
+This module assigns node IDs and link numbers, words the errors for impossible changes, and applies side effects. For
+example, `two_node` is disabled when a third node or a voting arbiter (an external tie-breaker) is added.
 
-`peer_requests` checks whether the machines match the new settings, and `core` decides when they take effect.
+The functions edit the settings as plain TOML values (`Raw`). `validate_raw` then checks the result by the rules of
+quorate.toml. `peer_requests` checks whether the machines match the new settings, and `core` decides when they take
+effect.
 """
 
 from __future__ import annotations
@@ -181,7 +181,7 @@ def _link_kind(endpoints: Mapping[str, str]) -> str:
 def _next_number(raw: Raw) -> int:
     """Return the number for a new link.
 
-    Packets carry this number, so that of a recently removed link is avoided while higher numbers are available.
+    Packets carry the link number, so a recently removed link's number is not reused while higher numbers are available.
     """
     used_numbers = {link["number"] for link in raw["links"]}
     next_number = max(used_numbers, default=-1) + 1
@@ -196,7 +196,7 @@ def change_link(agreed: Agreed, name: str, endpoints: Mapping[str, str], values:
     raw = to_raw(agreed)
     link = _find_row(raw, "links", name)
     if not endpoints and not values:
-        raise ChangeError(say("changes.say-what-of-link", link=name))
+        raise ChangeError(say("changes.say-what-of-link", link=name))  # the command names nothing to change
     _change_link(raw, link, endpoints, values)
     return validate_raw(agreed, raw)
 
@@ -244,7 +244,7 @@ def set_options(agreed: Agreed, values: Mapping[str, str]) -> Agreed:
 def _not_settable_message(name: str, raw: Raw) -> Sentence:
     how_to_change = {
         "engine": say("changes.by-engine"),
-        "cluster": say("changes.for-life"),
+        "cluster": say("changes.for-life"),  # the cluster name can never change
         "nodes": say("changes.by-command", command="quorate node"),
         "links": say("changes.by-command", command="quorate link"),
         "arbiters": say("changes.by-command", command="quorate arbiter"),
@@ -253,7 +253,7 @@ def _not_settable_message(name: str, raw: Raw) -> Sentence:
     if name in how_to_change:
         return say("changes.not-set-so", name=name, how=how_to_change[name])
     if any(option.name == name and option.table in ("", "watchdog", "alerts", "console") for option in OPTIONS):
-        return say("changes.of-machine", name=name)
+        return say("changes.of-machine", name=name)  # a node-local key
     known_names = [*SETTABLE_KEY_NAMES, *raw["quorum"], "votes.NODE"]
     close_matches = difflib.get_close_matches(name, known_names, n=1, cutoff=0.6)
     return say("changes.unknown", what="option", name=name, there=_suggestion(close_matches, known_names))
@@ -275,6 +275,7 @@ def change_arbiter(agreed: Agreed, name: str, values: Mapping[str, str]) -> Agre
     raw = to_raw(agreed)
     row = _find_row(raw, "arbiters", name)
     if not values:
+        # the command names nothing to change
         raise ChangeError(say("changes.say-what-of-arbiter", arbiter=name))
     _change_arbiter(row, values)
     return validate_raw(agreed, raw)

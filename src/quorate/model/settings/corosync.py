@@ -1,18 +1,19 @@
 """Generates corosync.conf from quorate's settings, parses it, and checks it against them. This module does no I/O.
 
-A correct file uses knet over every udp link, with aes256 and sha256. Its timeouts make a peer count as lost after
-quorate's `token_ms`, as with the embedded engine. Corosync forms a new ring after token plus consensus
-(corosync.conf(5)), so `token_ms` is split between the two in the ratio 5 to 6, and nothing is added for the number of
-nodes. A file is rejected if it has no encryption, if its nodes or addresses differ from those in quorate.toml, or if
-its timeouts are shorter than quorate is configured for.
+A correct file uses knet over every udp link, with aes256 and sha256. A file is rejected if it has no encryption, if its
+nodes or addresses differ from those in quorate.toml, or if its timeouts are shorter than quorate is configured for.
+
+A peer must count as lost after quorate's `token_ms`, as it does with quorate's own membership layer. Corosync forms a
+new ring after token plus consensus (corosync.conf(5)). So `token_ms` is split between the two in the ratio 5 to 6, and
+nothing is added for the number of nodes.
 
 Link pings have separate timeouts, which follow the rules of libknet (threads_heartbeat.c, threads_tx.c). libknet polls
 each link every 200 ms, whatever the file says. If a link has not answered for knet_ping_timeout, nothing is sent over
 it until it has answered three times. A single link therefore gets a long timeout, because there is nothing to fail over
 to. With several links, the timeout is short enough for the others to carry the messages before a peer is lost.
 
-With `link_mode: active`, all links carry all messages, so a cut cable loses none. Only an interface that is switched
-off still matters: until libknet gives up on its link, it sends nothing over links with a higher number either.
+With `link_mode: active`, all links carry all messages, so a cut cable loses none. The exception is an interface that is
+switched off. Until libknet gives up on that link, it also sends nothing over the links with higher numbers.
 """
 
 from __future__ import annotations
@@ -42,7 +43,8 @@ _RETRANSMITS_DEFAULT = 4  # before a token counts as lost
 _RETRANSMIT_MS_MIN = 30  # Corosync rejects a file with a lower value
 _POLL_MS = 200  # how often libknet polls its links
 _SINGLE_LINK_PING_TIMEOUT_MS, _PING_TIMEOUT_MS = 2000, 700
-_FORMER_PING_TIMEOUT_MS_MAX = 250  # written by earlier releases, with a fifth of it as the interval
+# The highest ping timeout that earlier releases wrote. Their ping interval was a fifth of the timeout.
+_FORMER_PING_TIMEOUT_MS_MAX = 250
 _LINK_FAILOVER_MS = 300  # one late poll, plus the time for the members to find each other again
 _LISTENING_FLAG = "00010000"  # __SO_ACCEPTCON of the kernel
 
@@ -239,14 +241,14 @@ def format_nodelist_lines(settings: Settings, links: Mapping[int, UdpLink]) -> l
 
 
 def needs_two_node(settings: Settings, root: Section | None = None) -> bool:
-    """Return whether votequorum must let each of two nodes continue alone.
+    """Return whether corosync.conf needs `two_node: 1`, which lets each of two nodes continue alone.
 
     Votequorum knows nothing of quorate's tie breaker or its arbiters (third parties that have votes). If votequorum
-    denies quorum, that overrides the quorum which they give. So it is told to allow either node, and
+    denied quorum, that would override their decision. So votequorum is told to allow either node, and
     `core/quorum/rights` decides which one may continue.
 
-    `root` is the existing file, if there is one. Corosync rejects `two_node` together with a quorum device, which has a
-    vote.
+    `root` is the existing file, if there is one. It matters if it has a quorum device, because Corosync rejects
+    `two_node` together with that.
     """
     has_device = root is not None and bool(root.merged_section("quorum").subsections("device"))
     has_tie_breaker = settings.quorum.auto_tie_breaker or any(arbiter.weight for arbiter in settings.arbiters)
@@ -327,6 +329,7 @@ def _check_encoding(text: str, source: str) -> str:
         raise ConfError(source, 1, say("conf.no-utf8"), say("conf.save-as-utf8"))
     text_without_bom = text.removeprefix("\ufeff")
     if text_without_bom != text and text_without_bom.partition("\n")[0].strip()[:1] not in ("", "#"):
+        # the file starts with a byte order mark
         raise ConfError(source, 1, say("conf.marked"), say("conf.save-without-mark"))
     return text_without_bom
 
@@ -341,7 +344,7 @@ def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> lis
         ConfProblem(
             severity="warning",
             place=f"{source}:{line_number}",
-            what=say("conf.unseen", characters=names),
+            what=say("conf.unseen", characters=names),  # the line has invisible characters
             remedy=say("conf.type-again"),
         )
         for line_number, line in enumerate(text.split("\n"), start=1)
@@ -468,6 +471,7 @@ def _check_pings(root: Section, settings: Settings) -> Iterator[_Finding]:
     if len(links) > 1 and slowest_failover_ms > total_ms:
         is_active = root.merged_section("totem").values.get("link_mode") == "active"
         code, min_token_ms = (
+            # link failover takes longer than token plus consensus
             "conf.switched-off" if is_active else "conf.takeover-late",
             _PING_TIMEOUT_MS + _LINK_FAILOVER_MS,
         )
@@ -539,6 +543,7 @@ def _check_quorum(root: Section, settings: Settings) -> Iterator[_Finding]:
     if quorum.get("provider") != "corosync_votequorum":
         yield "error", "quorum.provider", say("conf.no-provider"), say("conf.write-provider")
     two_node = quorum.get("two_node", "0") == "1"
+    # In the message codes, "here" is corosync.conf and "there" is quorate.toml.
     if two_node != needs_two_node(settings, root) and len(settings.nodes) == 2:
         missing_code = "conf.two-node-there" if settings.quorum.two_node else "conf.two-node-decided"
         yield (
@@ -564,7 +569,7 @@ def check_running(cmap: Mapping[str, int | float | str], settings: Settings) -> 
     problems: list[Sentence] = []
     cipher, has_secauth = str(cmap.get("totem.crypto_cipher", "")), cmap.get("totem.secauth") == "on"
     if cipher in ("", "none") and not (has_secauth and not cipher):
-        problems.append(say("conf.runs-open"))
+        problems.append(say("conf.runs-open"))  # Corosync runs without encryption
     token, consensus = cmap.get("runtime.config.totem.token"), cmap.get("runtime.config.totem.consensus")
     if isinstance(token, int) and isinstance(consensus, int) and token + consensus < settings.token_ms:
         total_ms = token + consensus

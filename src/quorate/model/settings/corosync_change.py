@@ -36,7 +36,7 @@ def plan_reloads(text: str, current: Settings, target: Settings) -> ReloadPlan:
 
     Raises ConfError if the text is invalid, and SaidError if Corosync cannot support the settings.
     """
-    corosync_conf.format_conf(target)
+    corosync_conf.format_conf(target)  # only to raise SaidError for unsupported settings
     root = corosync_conf.parse(text, "corosync.conf")
     errors = [problem for problem in corosync_conf.check(text, target) if problem.severity == "error"]
     relevant_values = [

@@ -24,7 +24,7 @@ class VoteCounts(msgspec.Struct, frozen=True, kw_only=True):
     """The vote counts of a cluster."""
 
     total: int
-    needed: int  # for quorum
+    needed: int
     may_fail: int  # how many nodes, whichever they are, may fail at once while the arbiters answer
 
 
@@ -61,8 +61,8 @@ def describe_change(former: Agreed, agreed: Agreed) -> tuple[Sentence, ...]:
 
 
 def _describe_pending_votes(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
-    """Point out new arbiters that cannot vote at once. The vote counts assume that arbiters answer, but a lock service
-    takes time.
+    """Point out new arbiters that cannot vote yet. The reported vote counts include them, but a new lock service takes
+    time to grant its vote.
     """
     old_names = {arbiter.name for arbiter in former.arbiters}
     new_names = tuple(

@@ -54,8 +54,8 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     shared: bool = False  # a top-level key that is the same on all nodes
     minimum: int | None = None
     maximum: int | None = None
-    values: tuple[Any, ...] = ()  # if not empty, only these values are allowed
-    default_text: str = ""  # describes a default that depends on other values
+    values: tuple[Any, ...] = ()  # empty: any value is allowed
+    default_text: str = ""  # for a default that depends on other values
 
 
 def _declare_shared_key(name: str) -> SettingsKey:

@@ -211,6 +211,7 @@ class SettingsReader(ArbiterRules):
             home_tables = [table or "the top" for table in ("", *TABLES) if table in tables]
             if home_tables:
                 at_top = home_tables[0] == "the top"
+                # the key belongs at the top level, or in another table
                 remedy = say("mistakes.of-top") if at_top else say("mistakes.of-table", table=home_tables[0])
             elif close_matches:
                 remedy = say("mistakes.did-you-mean", name=close_matches[0])
@@ -284,6 +285,7 @@ class SettingsReader(ArbiterRules):
             if engine == "corosync" and link["kind"] in ("multicast", "broadcast"):
                 self._add_error(
                     ("links", number, "kind"),
+                    # only the heartbeat engine supports this kind
                     say("mistakes.link-of-heartbeat", kind=link["kind"]),
                     say("mistakes.write-udp"),
                 )
@@ -298,6 +300,7 @@ class SettingsReader(ArbiterRules):
             if kinds_with_key and kind not in kinds_with_key:
                 self._add_error(
                     (*path, key),
+                    # the key belongs to other kinds of link
                     say("mistakes.key-of-others", kinds=tuple(kinds_with_key), kind=kind),
                     say("mistakes.remove-or-change-kind"),
                 )
@@ -371,6 +374,7 @@ class SettingsReader(ArbiterRules):
             return None
         if address.is_unspecified or address.is_multicast or text == "255.255.255.255":
             self._add_error(
+                # not the address of a single host
                 key_path, say("mistakes.not-of-one", address=text, node=node), say("mistakes.nodes-own-address")
             )
         elif address.version == 6 and address.is_link_local:
@@ -405,12 +409,14 @@ class SettingsReader(ArbiterRules):
             problem = say("mistakes.other-version", address=text, version=group.version, others=version)
             self._add_error(key_path, problem, say("mistakes.use-group", example=example))
         elif group.version == 6 and (int(group) >> 112) & 0xF == 1:
+            # scope 1 is interface-local
             self._add_error(key_path, say("mistakes.scope-one", address=text), say("mistakes.use-scope"))
 
     def _check_broadcast(self, path: Path, text: str, version: int | None) -> None:
         key_path = (*path, "broadcast")
         if version == 6:
             self._add_error(
+                # IPv6 has no broadcast
                 (*path, "addresses"), say("mistakes.no-broadcast-of-six"), say("mistakes.use-kind-multicast")
             )
         try:

@@ -40,7 +40,7 @@ class UdpLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="
     port: int
     addresses: Mapping[str, str]  # one for every node of the cluster
     kind: ClassVar[str] = "udp"
-    number: int = 0  # carried in packets; as for every kind of link, it never changes
+    number: int = 0  # identifies the link in packets, and never changes
 
 
 class MulticastLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="multicast"):
@@ -269,7 +269,7 @@ class StoreTable(msgspec.Struct, frozen=True, kw_only=True):
 
     nodes: tuple[str, ...] = ()  # two nodes, or none if there is no store
     listen: tuple[str, int] | None = None  # the address and port for etcd clients such as Patroni, or None
-    # the key prefix of each local user
+    # for each local user, the prefix of the keys that the user may access
     allow: Mapping[str, str] = msgspec.field(default_factory=lambda: dict(PATRONI_ALLOW))
 
 

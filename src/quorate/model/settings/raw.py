@@ -25,7 +25,7 @@ from .options import SHARED_KEY_NAMES
 from .parser import SettingsReader
 
 Raw = dict[str, Any]
-_WATCHDOG = "/dev/watchdog"  # a placeholder for each node's device; only the timeout is cluster-wide
+_WATCHDOG = "/dev/watchdog"  # Only the timeout is cluster-wide, not the device.
 _ROW_KEY = lazy_pattern(r"(nodes|links|arbiters)\[(\d+)\](?:\.(.*))?")
 
 
@@ -66,8 +66,8 @@ class _RawReader(SettingsReader):
 
 
 def validate_raw(agreed: Agreed, raw: Raw) -> Agreed:
-    """Validate `raw` and return `agreed` with its values, with addresses in canonical form. Raises ChangeError with all
-    errors.
+    """Validate `raw` and return the new settings, with addresses in canonical form. `agreed` holds the current
+    settings. Raises ChangeError with all errors.
     """
     values = {**raw, "node": raw["nodes"][0]["name"]}
     if agreed.watchdog_ms:

@@ -1,10 +1,10 @@
-"""A compatibility module that reads the heartbeat addresses for the volume export supervisor of an earlier release.
-Nothing else uses it.
+"""Reads the heartbeat addresses from quorate.toml for a process that still runs an earlier release. Nothing else uses
+this module.
 
-The volume export supervisor is the process that oversees the export of a storage volume. `quorate reload` does not
-replace it. When it dies, a long-lived parent process (its guardian) forks a new supervisor. The new one imports this
-module from the installed files when it first needs the addresses from quorate.toml. All other modules in that process
-are from the earlier release, and `parser` is not compatible with them.
+That process is the volume export supervisor, which oversees the export of a storage volume. `quorate reload` does not
+replace it. When it dies, its long-lived parent forks a new supervisor, which still runs the earlier release's code. The
+new supervisor imports this module from the installed files when it first needs the addresses. It cannot use `parser`,
+because that is not compatible with the older modules that it has already loaded.
 """
 
 from __future__ import annotations

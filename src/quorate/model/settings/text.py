@@ -1,9 +1,11 @@
 """Rewrites quorate.toml to match the agreed (cluster-wide) settings, preserving comments, order and node-local keys.
 
 The text is split into blocks: one per table, with the comments directly above it. A block that must change is edited on
-its own. The block of a removed node, link or arbiter is deleted, and a new block goes after the last one of its kind.
-The result is parsed again to verify it. If the layout of the file defeats this (inline tables, for example), the file
-is regenerated with its values but without its comments.
+its own. A row is one entry of [[nodes]], [[links]] or [[arbiters]]. The block of a removed row is deleted, and a new
+block goes after the last one of its kind.
+
+The result is parsed again to verify it. If the layout of the file prevents editing in place (inline tables, for
+example), the file is regenerated with its values but without its comments.
 """
 
 from __future__ import annotations
@@ -105,8 +107,8 @@ def _is_subtable(name: str, block: _Block) -> bool:
 
 
 def _trailing_comments(text: str) -> str:
-    """Return the comments to keep when a table is removed. Those that follow it after an empty line are about something
-    else.
+    """Return the comments to keep when a table is removed. Comments after the table and an empty line are kept, because
+    they are not about the table.
     """
     lines = text.splitlines(keepends=True)
     last = max(

@@ -1,11 +1,12 @@
 """The web console's credentials: API tokens, session revocations and keys.
 
 They are stored like secret resource parameters (`model.secrets`), under the names of pseudo-resources. The peer RPC
-service replicates them together with the secrets of real resources. The pseudo-resources have ":" in their names. No
-CIB resource can, so none can access these secrets. Of two values, the one with the higher version wins.
+service replicates them together with the secrets of real resources. Of two values, the one with the higher version
+wins. The names of the pseudo-resources contain ":", which no CIB resource id can. So no real resource can access these
+secrets.
 
-`Book` is the credential registry that a node's console process receives. It has the token hashes and the session
-signing key, but never the key of the certificate authority.
+A node's console process receives the credentials as a `Book`. It has the token hashes and the session signing key, but
+never the key of the certificate authority.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ SESSION_KEY_PARAMETER: Final = "sessions"  # the key that signs sessions, hexade
 REGISTRY_FILE, CERTIFICATE_FILE, AUTHORITY_FILE = "book", "tls.pem", "authority.pem"  # file names in RUN_DIR/console
 TOKEN_NAME: Final = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}")
 DAY: Final = 86_400
-# the signing purpose (see `model.signed`) for the links in alerts, whose contents are a `Duty`
+# the purpose (see `model.signed`) with which the links in alerts are signed
 DUTY: Final = "duty"
 
 Scope = Literal["read", "operate", "configure"]
@@ -55,9 +56,9 @@ class Token(msgspec.Struct, frozen=True, kw_only=True):
 class SessionRevocation(msgspec.Struct, frozen=True, kw_only=True):
     """A revocation of all sessions of `user`.
 
-    `at` increases with each revocation. A session records the value that `at` had when the session started, and is
-    invalid once the value differs. Sessions from earlier releases do not record it. They are invalid if they started at
-    or before `at`, read as wall-clock seconds.
+    `at` increases with each revocation. Each session stores the value that was current when it started, and becomes
+    invalid when that value changes. Sessions from earlier releases store no such value. They are invalid if they
+    started at or before `at`, read as wall-clock seconds.
     """
 
     user: str
@@ -74,7 +75,7 @@ class SessionRevocation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Duty(msgspec.Struct, frozen=True, kw_only=True):
-    """The signed contents of the link in an alert: what the alert was about. The link is valid until the time `until`."""
+    """The signed contents of the link in an alert: what the alert was about, and when the link expires."""
 
     node: str
     resource: str = ""
@@ -83,9 +84,9 @@ class Duty(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Book(msgspec.Struct, frozen=True, kw_only=True):
-    """The credential registry, which determines who may use the console."""
+    """The credentials that determine who may use the console."""
 
-    key: str = ""  # the session signing key
+    key: str = ""
     url: str = ""  # the URL at which others reach this node's console; "" if they cannot
     tokens: tuple[Token, ...] = ()
     revocations: dict[str, int] = msgspec.field(

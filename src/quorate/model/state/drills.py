@@ -1,8 +1,8 @@
-"""A node's record of drills: the last readiness check of each service, and the test failovers that were run.
+"""A node's record of drills (test failovers), and of the last readiness check of each service.
 
-A readiness check asks whether other nodes could start the service. A drill really moves it and back. Every node keeps
-the record in a small file in its state directory. No cluster decision depends on it: only `quorate doctor`, the history
-and `quorate prove` read it.
+A readiness check only asks whether other nodes could start the service. A drill really moves the service to another
+node and back. Every node keeps the record in a small file in its state directory. No cluster decision depends on it:
+only `quorate doctor`, the history and `quorate prove` read it.
 """
 
 from __future__ import annotations
@@ -57,8 +57,8 @@ class Drill(msgspec.Struct, frozen=True, kw_only=True):
     service: str
     at: int
     user: str = msgspec.field(name="by")  # The user who ran it.
-    is_hard: bool  # the active node's power was cut
-    version: str  # of the configuration: "admin_epoch.epoch.num_updates"
+    is_hard: bool  # the drill cut the power of the active node
+    version: str  # "admin_epoch.epoch.num_updates"
     steps: tuple[DrillStep, ...] = ()
     outcome: str = ""  # "done", or why it ended early
     client: str = ""  # what the client probed to measure the outage

@@ -1,7 +1,8 @@
 """How long the actions of each resource have taken on this node, kept in a small file in the state directory.
 
-The CIB status keeps only the last run of each action, and the recording only a few days. Judging a timeout takes months
-of data: the longest run, and how often the action timed out. Every node keeps its own file.
+Judging a timeout takes months of data: the longest run, and how often the action timed out. The CIB status keeps only
+the last run of each action, and quorate's recording of its inputs covers only a few days. So every node keeps this file
+of its own.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ class ActionStats(msgspec.Struct, frozen=True, kw_only=True):
 
     runs: int = 0  # the number of successful runs
     longest_ms: int = 0  # the longest successful run
-    at: int = 0  # when that run was, in wall-clock seconds
+    at: int = 0  # wall-clock seconds
     timeouts: int = msgspec.field(default=0, name="cut_off")  # the number of runs that timed out
     longest_timeout_ms: int = msgspec.field(default=0, name="cut_off_ms")  # the longest timeout that was exceeded
 

@@ -16,7 +16,6 @@ from quorate.model.decoding import decoded
 FILE_NAME = "fencing-tried"
 NODES_MAX = 256
 MANUAL_DEVICE = "manual"  # the device name for a fencing that an operator confirmed
-# the device name for a self-fencing wait: the node is known to have stopped, but not to be off
 # The device name that is recorded when the cluster waited for the node to self-fence. The node is then known to have
 # stopped its services, but not to be off.
 SELF_FENCING_DEVICE = "(lapse)"
@@ -29,7 +28,7 @@ class FencingAttempts(msgspec.Struct, frozen=True, kw_only=True):
     device: str = ""  # the device of the last success
     took_s: int = 0  # the duration of the last success
     failed_at: int = 0
-    reason: str = ""  # the reason for the last failure
+    reason: str = ""
 
 
 _decoder = msgspec.json.Decoder(dict[str, FencingAttempts])

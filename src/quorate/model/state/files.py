@@ -1,12 +1,11 @@
 """Encodes and decodes the files that hold the replicated state: `cib-N.xml`, `journal-N` and `promise`.
 
-Terms:
-- generation: a numbered snapshot of the CIB. `cib-N.xml` is generation N, and `journal-N` has the log records since
-  that snapshot.
-- epoch: the number of an agreed membership.
-- lineage: the epoch of a membership that may change the configuration, comparable to a Raft term. A position in the log
-  consists of a lineage and an index.
-- promise: the epoch that the node has promised in the replication protocol. It is unrelated to self-fencing promises.
+`cib-N.xml` is a snapshot of the CIB, called *generation* N. `journal-N` has the log records since that snapshot.
+
+Each agreed membership has a number, its *epoch*. If that membership may change the configuration, its epoch is also
+called a *lineage*, which is comparable to a Raft term. A position in the log consists of a lineage and an index. The
+file `promise` holds the epoch that the node has promised in the replication protocol. It is unrelated to self-fencing
+promises.
 
 `host/manager/storage` writes the files and handles corruption. `quorate doctor` reads them when the manager (quorate's
 main daemon) is not running. This module does no I/O. A file without a valid checksum is rejected.
@@ -56,12 +55,12 @@ class Generation(msgspec.Struct, frozen=True, kw_only=True):
 class Promise(msgspec.Struct, frozen=True, kw_only=True):
     """The contents of the `promise` file."""
 
-    promised: int = 0  # the promised epoch
+    promised: int = 0
     lineage: int = 0  # the lineage that the stored state belongs to
     generation: int = 0  # the current generation when this was written
     journal_bytes: int = 0  # the length of the journal when this was written
     dirty: bool = False  # the stored state has changes that were never committed
-    # The name of the fork (a saved configuration that diverged from the cluster's), if the stored state is one.
+    # Set if the stored state is a fork: a saved configuration that diverged from the cluster's.
     forked: str = ""
 
 

@@ -28,11 +28,11 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_json
 
-# `Lineages` is a compact summary of the changes that a configuration contains: how far it got in each lineage. A
-# position alone does not show whether the newer of two configurations contains the older one. Two nodes that ran alone,
-# one after the other, count from the same epoch and can reach the same lineage number. Each lineage is therefore also
-# identified by a digest of its first change. Only the last `LINEAGES_MAX` lineages with changes are kept, and nothing
-# is known about older ones.
+# `Lineages` summarizes which changes a configuration contains, by recording how far it got in each lineage. A position
+# alone does not show whether the newer of two configurations contains the older one. For example, two nodes may each
+# run alone, one after the other. Both count from the same epoch, so they can use the same lineage number for different
+# changes. Each lineage is therefore also identified by a digest of its first change. Only the last `LINEAGES_MAX`
+# lineages with changes are kept, and nothing is known about older ones.
 
 LINEAGES_MAX = 64
 _COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d{1,20}:[0-9a-f]{16}:\d{1,20})+) -->\s*")
@@ -215,7 +215,7 @@ def _digest(data: bytes) -> bytes:
 
 
 class LossNote(msgspec.Struct, frozen=True, kw_only=True):
-    """A note about a fork that has changes that the cluster lacks."""
+    """A note that is stored next to a fork if the fork has changes that the cluster lacks."""
 
     at: int  # when the node's configuration was replaced, in wall-clock seconds
     base: Position | None = None  # the last position that both had

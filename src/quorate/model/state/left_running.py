@@ -1,7 +1,7 @@
 """The private node attribute in which a node reports the processes that stop actions have left running.
 
 Earlier releases replicate the attribute like any other and do not read it. A remote node may be untrusted, so the
-reader bounds everything.
+numbers and lengths of the names are limited on reading too.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_attribute
 
 ATTRIBUTE = "#left-running"
-CODE = "services.left-running"  # the code of the status message
+CODE = "services.left-running"
 RESOURCES_MAX = 20
 PROCESSES_MAX = 5  # per resource
 _NAME_CHARACTERS_MAX = 48

@@ -13,7 +13,8 @@ ATTRIBUTE = "#link-faults"
 SMALL_MTU = "small-mtu"  # the node has measured a limit on the path to the peer
 LARGE_LOST = "large-lost"  # the peer's large heartbeats do not reach the node
 NOT_OPEN = "not-open"  # the node cannot open its end of the link
-CODES = (SMALL_MTU, LARGE_LOST, NOT_OPEN)  # the same codes as in the engine's diagnoses
+# the same codes as in the diagnoses of the engine (the heartbeat layer)
+CODES = (SMALL_MTU, LARGE_LOST, NOT_OPEN)
 PATHS_SHOWN_MAX = 6
 FAULTS_MAX = 1_000  # per node; more than it has paths to its peers
 _PACKET_BYTES_MAX = 1 << 20
@@ -25,12 +26,13 @@ class KnownLinkFault(msgspec.Struct, frozen=True, array_like=True, order=True):
     code: str
     link: str
     peer: str = ""
-    limit_bytes: int = 0  # with SMALL_MTU: the size of the packets that it sends; 0 if it cannot make them small enough
+    # with SMALL_MTU: the size of the packets that the node sends; 0 if it cannot make them small enough
+    limit_bytes: int = 0
     cause: str = ""  # with NOT_OPEN
 
 
 def fault_from_diagnosis(code: str, link: str, peer: str, fields: Mapping[str, str]) -> KnownLinkFault:
-    """Return the fault that a diagnosis of the engine describes. `code` is one of CODES."""
+    """Return the fault that a diagnosis of the heartbeat engine describes. `code` is one of `CODES`."""
     return KnownLinkFault(code, link, peer, int(fields.get("limit", "0")), fields.get("cause", ""))
 
 

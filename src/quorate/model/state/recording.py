@@ -36,7 +36,7 @@ class RecordingHeader(msgspec.Struct, frozen=True, kw_only=True):
     cluster: str
     node: str
     boot_id: str
-    at: int  # BOOTTIME ns
+    at: int  # the value of CLOCK_BOOTTIME
     wall_ns: int  # the same moment in ns since 1970
     checkpoint: bytes  # the manager's state at that moment (`core/recording/checkpoint`)
 

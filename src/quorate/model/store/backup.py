@@ -33,7 +33,7 @@ class BackupError(ValueError):
 class _BackupFile(msgspec.Struct, kw_only=True):
     format: str
     node: str = ""
-    taken: str = ""  # The time of the backup.
+    taken: str = ""
     revision: int = 0
     values: dict[str, str] = {}
     binary: dict[str, str] = {}

@@ -1,11 +1,10 @@
-"""The log entries of the two-node key-value store, the requests that they are made from, and the on-disk snapshot
-(`Image`).
+"""The log entries of the two-node key-value store, the requests that they are made from, and the on-disk snapshot.
 
 The terms are etcd's. A key has the revisions of its creation and of its last change. A transaction runs `then` if all
 of `compare` is true, and `otherwise` if not. A *boot* is one run of a node's machine, identified by its boot id.
 
-Both nodes apply the same entries in the same order. This format is also the on-disk format, so any change needs a new
-number in `RULES`.
+Both nodes apply the same entries in the same order. This format is also the on-disk format, so any change must increase
+`RULES`.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ import msgspec
 from quorate.model.decoding import decoded
 
 RULES = 1  # the newest entry format that this release supports
-# so that a request fits into one message of the engine (the cluster's messaging layer)
+# A request must fit into one message of the engine (the cluster's messaging layer).
 REQUEST_BYTES_MAX = 60 * 1024
 KEYS_MAX, LEASES_MAX = 10_000, 1_000
 BYTES_MAX = 4 * 1024 * 1024  # the most bytes that all keys and values may have together
@@ -42,7 +41,7 @@ class KeyValue(msgspec.Struct, frozen=True, array_like=True):
     """The value and metadata of a key."""
 
     value: bytes
-    created: int  # the revision of its creation
+    created: int
     changed: int  # the revision of its last change
     version: int  # counts the changes since its creation
     lease: int = 0
@@ -185,10 +184,10 @@ class Image(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class UnbrokenMark(msgspec.Struct, frozen=True, kw_only=True):
-    """A marker that this node is *unbroken*: in this boot, it has had the whole state and a replica set of both disks.
+    """A marker that, in this boot, this node has had the whole state and a replica set of both disks.
 
-    An unbroken node knows that the other one has not continued without it. The marker is in the run directory, so that
-    a reboot removes it. It is valid only for this boot and generation.
+    Such a node is called *unbroken*: it knows that the other node has not continued without it. The marker is in the
+    run directory, so that a reboot removes it. It is valid only for this boot and generation.
     """
 
     boot: str
@@ -219,7 +218,7 @@ _record_decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Recor
 
 
 def decode_image(data: bytes) -> Image:
-    """Decode an image. Raises msgspec.MsgspecError."""
+    """Decode a snapshot. Raises msgspec.MsgspecError."""
     return decoded(_image_decoder, data)
 
 

@@ -33,7 +33,7 @@ class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     disk: str  # the identity of the node's disk
     cluster: int  # the random id of the store, which both disks share
     replica_set: ReplicaSet = msgspec.field(name="crew")
-    length: int  # The number of entries in its log.
+    length: int
     digest: int  # covers all entries of its log
     is_unbroken: bool  # in this boot, the node has had the whole state and a replica set of both disks
     presumed_off_boot: str = msgspec.field(
@@ -88,7 +88,9 @@ class Withdrawal(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
 
 
 class ReleaseClaim(msgspec.Struct, frozen=True, kw_only=True, tag="release"):
-    """A node whose store is disabled asks the other one to delete its claim. Earlier releases ignore this, and keep the claim."""
+    """A node whose store is disabled asks the other node to delete the sender's claim. Earlier releases ignore this,
+    and keep the claim.
+    """
 
     view: View
     name: str

@@ -163,7 +163,7 @@ class Claimed(msgspec.Struct, frozen=True, tag="claimed"):
 
     name: str
     node: str  # the node that has the claim; "" if none
-    is_mine: bool  # the requester has it; in a list, this boot of this node has it
+    is_mine: bool  # in a `ClaimList`: the claim is held by this boot of this node
 
 
 class ClaimList(msgspec.Struct, frozen=True, tag="held"):
@@ -177,7 +177,7 @@ class Unavailable(msgspec.Struct, frozen=True, tag="unavailable"):
 
     code: str  # the reason: a code from the table `store` in `model.words`
     may_take_effect: bool = msgspec.field(default=False, name="may_count")  # the change may still take effect
-    about: str = ""  # the other node
+    about: str = ""
     because: Sentence | None = None  # what the manager is waiting for
 
 
@@ -198,7 +198,7 @@ class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
     claims: int
     bytes: int = 0
     is_released: bool = False  # this node has left the store, and the other continues without it
-    kept: tuple[str, ...] = ()  # files with values that were discarded
+    kept: tuple[str, ...] = ()
     because: Sentence | None = None  # what the manager is waiting for
 
 
@@ -309,6 +309,7 @@ def is_disabled(answer: Unavailable) -> bool:
 def unavailable_message(answer: Unavailable) -> Sentence:
     """Return the message that explains why the store cannot serve a request now."""
     reason = say(f"store.{DISABLED if is_disabled(answer) else answer.code}", node=answer.about)
+    # the other node is not known to be powered off
     if answer.because is not None and answer.code == "not-off":
         reason = say("store.not-off-because", node=answer.about, because=answer.because)
     return say("store.may-count", why=reason) if answer.may_take_effect else reason

@@ -1,11 +1,11 @@
-"""The private node attribute in which a node's key-value store reports which keys it has won, and why it is closed
-(accepts no changes). The managers (quorate's main daemons) read it.
+"""The private node attribute in which a node's key-value store reports its state to the managers (quorate's main
+daemons): how many keys it has won, and why it is closed (accepts no changes).
 
 A key is *won* if it has a lease and was created by a transaction that required it to be absent. That is how a primary,
 such as Patroni's, takes its leader key. A *claim* is a named lock from `quorate claim`.
 
 When the nodes lose contact, the cluster decides which node fences first. In that decision, won keys count like promoted
-instances, and a claim counts like a started instance. Otherwise the replica's node could fence the primary's.
+instances, and a claim counts like a started instance. Otherwise the replica's node could fence the primary's node.
 """
 
 from __future__ import annotations

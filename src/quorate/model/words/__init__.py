@@ -66,10 +66,10 @@ def table(language: str, part: str) -> Mapping[str, str]:
 
 
 def can_localize(message: Said, language: str) -> bool:
-    """Return whether the language has templates for this message and all nested ones, and the messages have the fields
-    that these need.
+    """Return whether the message can be formatted in this language.
 
-    A message from another release may be unknown to this one.
+    The message and each nested message must have a template, and all the fields that the template uses. A message from
+    another release may lack either.
     """
     if isinstance(message, str):
         return True
@@ -103,7 +103,8 @@ def message_or_fallback(message: object, text: str) -> Said:
     return message
 
 
-# `model.entries` must import it by this name: a running manager of an earlier release may load that module late.
+# An alias that must keep this name. A running manager of an earlier release may load the current `model.entries` late,
+# and that module must then import the function by the name that the earlier release has.
 readable = message_or_fallback
 
 

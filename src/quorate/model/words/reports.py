@@ -1,8 +1,8 @@
 """Formats the reports in a node's log, and the problems and alerts that are derived from them.
 
-A report is a code with fields until it gets here. A code may have several templates, and the first one whose fields are
-all present is used. Fields that the template does not use are appended. A code without a template is shown as its
-fields.
+A report consists of a code and named fields. A code may have several templates, and the first one whose fields are all
+present is used. Fields that the template does not use are appended. If a code has no template, only the fields are
+shown.
 """
 
 from __future__ import annotations

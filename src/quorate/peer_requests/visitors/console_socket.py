@@ -39,10 +39,11 @@ from quorate.tools.masks import SecretMasker
 
 from .judge import Authenticator, Refused
 
-# A console user may ask the manager no more than their session or token permits, whoever forwards the request. ACLs are
-# enforced by the manager. The scope `read` may only query the status. The scope `operate` may do what the console's
-# buttons do: a configuration change is checked against `OPERATE_XPATHS` by the same functions that enforce ACLs. The
-# console itself may read the status, without the configuration's secrets, and forward signed answers to alerts.
+# Scope checks. A console user may ask the manager only for what the scope of their session or token permits. The
+# manager enforces ACLs in addition. The scope `read` may only query the status. The scope `operate` may do what the
+# console's buttons do: its configuration changes are checked against `OPERATE_XPATHS`, by the same functions that
+# enforce ACLs. For itself, the console may read the status without the configuration's secrets, and forward signed
+# answers to alerts.
 
 
 _FOLLOW_UP_REQUESTS: Final = (protocol.Fate, protocol.WaitIdle)  # These only ask about requests that were already made.
@@ -62,8 +63,9 @@ _ACL_USER = "visitor"  # the made-up user as which a patch is checked against `O
 
 
 def _scope_violation(principal: AuthenticatedUser, node: str, request: protocol.Request) -> str:
-    """Return why the user's scope does not permit a request, or "" if it does. `node` is the node that an alert link
-    may answer for.
+    """Return why the user's scope does not permit a request, or "" if it does.
+
+    If the session comes from the link in an alert, `alert_node` is the only node whose failover it may decide.
     """
     is_patch = isinstance(request, protocol.CibChange) and request.kind == "patch" and not request.forced
     if not CONSOLE_BACKEND.allows(Role.AUTHENTICATED, request) or (
@@ -143,7 +145,7 @@ REQUEST_BYTES_MAX = 16 * 2**20  # Twice the largest body that the console accept
 CONNECTIONS_MAX = CONSOLE_BACKEND.limits[CONNECTIONS].others
 REQUESTS_MAX = 32  # Per user and request type.
 ALL_REQUESTS_MAX = 2_048  # Per connection.
-# The limit is for all requests in flight together. Small ones are always accepted.
+# The total size of the requests in flight is limited, but a small request is always accepted.
 SMALL_REQUEST_BYTES, IN_FLIGHT_BYTES_MAX = 64 * 1024, 128 * 2**20
 LARGE_REPLIES_MAX = 8  # Replies with a CIB that the console has not read yet.
 ANSWER_SECONDS = 330.0
@@ -155,7 +157,7 @@ BUSY = say("entry.busy")
 class ConsoleSocket:
     """Accepts the console's requests, authenticates their users, and forwards them to the manager.
 
-    `manager` is the path of the manager's socket. `report_error` is called for internal errors.
+    `report_error` is called for internal errors.
     """
 
     def __init__(self, authenticator: Authenticator, manager: Path, report_error: Callable[[str], None]) -> None:
@@ -278,10 +280,11 @@ class ConsoleSocket:
         return msgspec.structs.replace(principal, is_restricted=await self._may_have_acls())
 
     async def _may_have_acls(self) -> bool:
-        """Return whether ACLs may be enabled: if any option set enables them, regardless of its rules, or if the
-        manager does not say.
+        """Return whether ACLs may be enabled.
 
-        Only the few relevant pairs are queried, because this runs for each request of a user while other requests wait.
+        That is the case if any option set enables them, regardless of its rules, or if the manager does not answer the
+        query. Only the few relevant nvpairs are queried, because this runs for each request of a user while other
+        requests wait.
         """
         try:
             query = protocol.CibQuery(

@@ -1,11 +1,10 @@
-"""Authenticates web console users by the credential (`proof`) that their browser or program sends: an API token, a
-session, or the signed link in an alert.
+"""Authenticates web console users by the credential that their browser or program sends: an API token, a session, or
+the signed link in an alert.
 
 It runs in the peer RPC service as root, where `console_socket` and `login_socket` use it. A session starts from a
 one-time login link or from an alert's link. In the second case, it may see only that alert's incident.
 
-`Book` is the credential registry, with the API tokens, session revocations and a signing key. `Duty` is the signed
-content of an alert's link, and `Guest` describes the sender of a request to a public page.
+API tokens, session revocations and the key that signs alert links are read from a file, the credential registry.
 """
 
 from __future__ import annotations
@@ -54,7 +53,7 @@ _LOOKUP_POOL = ThreadPoolExecutor(max_workers=4, thread_name_prefix="directory")
 
 
 async def run_lookup(find: Callable[..., T], *args: object) -> T:
-    """Call `find(*args)`, which queries the directory service, in a dedicated thread pool.
+    """Call a function that queries the directory service, in a dedicated thread pool.
 
     However many callers wait for it, they do not block the other work of the peer RPC service.
     """
@@ -130,7 +129,7 @@ class Refused(Exception):
 class Authenticator:
     """Decides who may use the console, based on login links, sessions and tokens.
 
-    `is_plain` means that the console runs without TLS. `report_error` is called when a file cannot be used.
+    `report_error` is called when a file cannot be used.
     """
 
     def __init__(
@@ -151,7 +150,7 @@ class Authenticator:
         self._key = ""
 
     async def authenticate(self, proof: str) -> AuthenticatedUser:
-        """Identify a user from `proof`, which is a token or a session. Raises Refused."""
+        """Identify a user from a token or a session. Raises Refused."""
         if not self.registry().key:
             raise Refused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
         kind, _, credential = proof.partition(" ")
@@ -183,7 +182,8 @@ class Authenticator:
         )
 
     def answerable_node(self, proof: str) -> str:
-        """Return the node that a session from an alert link may answer for, or "" for any other credential."""
+        """If the session comes from an alert's link, return the node whose failover it may decide. Otherwise return "".
+        """
         session = self._session(proof)
         return session.node if session is not None and session.incident else ""
 
@@ -203,8 +203,9 @@ class Authenticator:
     def _is_valid(self, session: Session) -> bool:
         """Return whether a session has neither expired nor been revoked.
 
-        `closed_at` is the time of the user's last revocation of all sessions. A session records the value that it had
-        when the session began. A session from an earlier release does not, and must have begun after that time.
+        All sessions of a user can be revoked at once, and the registry holds the time at which that last happened. A
+        session stores this time when it begins, and is revoked once the registry holds another. A session from an
+        earlier quorate release does not store it, and is valid only if it began after that time.
         """
         closed_at = self.registry().revocations.get(session.user, 0)
         is_current = closed_at < session.began_at if session.closed_at is None else closed_at == session.closed_at
@@ -286,7 +287,7 @@ class Authenticator:
         )
 
     def log_out(self, proof: str) -> None:
-        """Log out: revoke the session in `proof`."""
+        """Revoke the session that the credential contains."""
         session = self._session(proof)
         if session is not None and self._is_valid(session):
             self._revoked.add(session.id, session.ends_at, self.now())
@@ -301,8 +302,9 @@ class Authenticator:
         )
 
     def _socket_id(self) -> str | None:
-        """Return the id of the listening socket that sessions are bound to, "" if they are not bound, or None if there
-        is no socket now.
+        """Return the id of the console's listening socket, or None if the console is not listening.
+
+        Without TLS, sessions are bound to that socket. With TLS they are not, and the result is "".
         """
         return (read_socket_id(self._paths.run) or None) if self._is_plain else ""
 

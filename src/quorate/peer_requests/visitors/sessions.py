@@ -44,7 +44,8 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     incident: str = ""
     node: str = ""
     closed_at: int | None = (
-        # The user's `SessionRevocation.at` when the session began, or 0. None in a session from an earlier release.
+        # When all sessions of the user were last revoked, as of the start of this session; 0 if never. None in a
+        # session from an earlier quorate release.
         None
     )
 

@@ -1,8 +1,8 @@
 """What the scenario campaigns share (`--daily`, `--life`, `--services`, `--store`, `--storage`): options, mutants and
 running seeds.
 
-A campaign runs many seeds, each of which draws a sequence of scenarios ("acts" in options and output). A mutant is a
-bug that is patched in on purpose, to test that the checkers catch it.
+A campaign runs the simulation for many random seeds. Each seed draws a sequence of scenarios, which the command line
+and the output call "acts". A mutant is a bug that is patched in on purpose, to test that the checkers catch it.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ def find_first_failure(
 ) -> OutcomeT | None:
     """Return the outcome of the first seed that has a violation with the mutant and none without it.
 
-    `run_seed` takes a seed, `kinds` and `bug`.
+    `run_seed` takes a seed, `kinds` (the names of the scenarios to draw from) and `bug`.
     """
     for outcome in run_seeds(functools.partial(run_seed, kinds=bug.acts, bug=bug), seeds, jobs):
         if outcome.violation and not run_seed(outcome.seed, kinds=bug.acts).violation:
@@ -136,8 +136,8 @@ class Totals:
         self.failed_seeds: list[int] = []
 
     def add(self, outcome: ScenarioOutcome) -> bool:
-        """Count a seed. Return whether it has the first violation of its kind, which is the one that is printed with
-        its trace.
+        """Count a seed. Return whether its violation is the first with that code. Only the first is printed with its
+        trace.
         """
         self.seeds += 1
         self.virtual_s += outcome.virtual_s

@@ -36,5 +36,5 @@ MakeEngine = Callable[[World, Network, ManagerConfiguration], Engine]
 
 
 def no_packets(link: str, source: int, datagram: object) -> None:
-    """Fail if a packet arrives. This is the receiver for a node whose engine only inspects the network's cuts."""
+    """Fail if a packet arrives. Engines that send no packets attach this receiver to the network."""
     raise AssertionError("this engine sends no packets")

@@ -32,7 +32,8 @@ _LATE_QUORUM_NS = 300 * MILLISECOND  # The longest delay of a late quorum callba
 _REFUSAL_CHANCE = 0.1
 _QUEUE_MAX = 50
 _TOKEN_LOSS_THRESHOLD = 0.1  # With this much loss on every link, the token is occasionally lost.
-_REFORM_FACTOR = 0.02  # Multiplied by the loss rate, this is the chance of a lost token at each scan.
+# Multiplied by the loss rate, this is the chance of a lost token at each poll of the network.
+_REFORM_FACTOR = 0.02
 
 
 class Host(Protocol):
@@ -59,7 +60,7 @@ class _Entry(msgspec.Struct, frozen=True):
     kind: str
     sender: int = 0
     data: bytes = b""
-    joined: tuple[int, ...] = ()
+    joined: tuple[int, ...] = ()  # For "sync": the nodes whose client has joined the process group.
 
 
 class _RingLog(msgspec.Struct):
@@ -88,7 +89,7 @@ class _Daemon:
         # The nodes that were in every ring with this one since the last synchronization.
         self.transitional_members: tuple[int, ...] = ()
         self.queue: deque[_Entry] = deque()
-        self.client = 0  # The number of the open handle, or 0 for none.
+        self.client = 0  # The number of the client's open CPG handle, or 0 for none.
         self.has_client_joined = False
         self.has_seen_all = False  # It has been in a ring with all nodes.
 
@@ -161,8 +162,9 @@ class SimulatedCorosync:
         self.world.after(self._random.randint(50_000, MILLISECOND), lambda: self._send(daemon))
 
     def _send(self, daemon: _Daemon) -> None:
-        """Handle the token's arrival by appending a queued entry to the order. During synchronization, only data queued
-        earlier may be sent.
+        """Handle the token's arrival: append the node's next queued entry to the ring's order.
+
+        While the ring synchronizes, only data that was queued earlier may be sent.
         """
         if not daemon.queue or daemon.ring is None or not self._is_running(daemon.node):
             return
@@ -265,7 +267,7 @@ class SimulatedCorosync:
         return loss >= _TOKEN_LOSS_THRESHOLD and self._random.random() < loss * _REFORM_FACTOR
 
     def _maybe_form_singletons(self, component: tuple[int, ...]) -> None:
-        """Sometimes let a node that wakes up and finds its ring gone first form a ring of its own."""
+        """Sometimes give a node a ring of its own first, if all other members have left its ring, as after a freeze."""
         for node in component:
             ring = self._daemons[node].ring
             if ring is None or len(ring.members) == 1:
@@ -309,8 +311,9 @@ class SimulatedCorosync:
         self.world.after(self._random.randint(1, 30) * MILLISECOND, lambda: self._finish_sync(ring))
 
     def _close_ring(self, old_ring: _RingLog, daemons: list[_Daemon]) -> None:
-        """Finish an old ring. The nodes that continue together deliver the same entries: at least all that any of them
-        has.
+        """Finish an old ring. The nodes that move on together all deliver the same entries.
+
+        Those include every entry that any of them has already delivered.
         """
         nodes = tuple(daemon.node for daemon in daemons)
         highest_position = max(daemon.position for daemon in daemons)
@@ -355,7 +358,7 @@ class SimulatedCorosync:
     def _send_quorum(self, daemon: _Daemon, ring: _RingLog) -> None:
         is_late = self._random.random() < 0.2
         arrival = self.world.now + self._random.randint(0, _LATE_QUORUM_NS if is_late else 40 * MILLISECOND)
-        # They share one connection, so an event never overtakes an earlier one.
+        # Quorum events share one connection, so an event never overtakes an earlier one.
         daemon.last_quorum_event_at = max(arrival, daemon.last_quorum_event_at + 1)
         daemon.has_seen_all |= len(ring.members) == len(self._nodes)
         quorate = 2 * len(ring.members) > len(self._nodes) or (self._two_node and daemon.has_seen_all)

@@ -187,7 +187,7 @@ class CorosyncSimulatedNode(SimulatedNode):
     def _start_engine(self) -> None:
         self._incarnations += 1
         super()._start_engine()
-        # After a restart, start above the previous run's numbers.
+        # An engine that restarts within one boot must number above its previous run, so it starts from the wall clock.
         first_number = self.wall if self._last_engine_boot == self.machine.boot else 0
         self._last_engine_boot = self.machine.boot
         self.group = CorosyncGroup(NodeId(self.id), self._token_ms, first_number)
@@ -251,8 +251,8 @@ class CorosyncSimulatedNode(SimulatedNode):
                 self.environment.world.note(self.name, code + " " + " ".join(f"{key}={value}" for key, value in fields))
 
     def _deliver_to_manager(self, event: group.EngineEvent) -> None:
-        """Deliver an event to the manager. If the engine has lost its state, the manager rejoins, as its real socket
-        does.
+        """Deliver an event to the manager. If the engine has lost its state, send the manager's join request again, as
+        the real manager's socket code does.
         """
         self.on_engine_event(event)
         if isinstance(event, group.EngineGone) and self._join_request is not None:

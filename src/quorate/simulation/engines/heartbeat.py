@@ -68,8 +68,9 @@ class Datagram:
 
 
 class HeartbeatEngines:
-    """The engines of a cluster, and the transport between them. `settings.file`, the content of quorate.toml, must be
-    set.
+    """The engines of a cluster, and the transport between them.
+
+    Each node's `settings.file` (the parsed quorate.toml) must be set.
     """
 
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
@@ -172,7 +173,7 @@ class HeartbeatNode(SimulatedNode):
     def _terminate_process(self, process: SimulatedProcess) -> None:
         super()._terminate_process(process)
         if process is self.engine_process:
-            self.renewals()
+            self.renewals()  # Keep the engine's last renewals.
             self.engine = None
 
     def _send_to_engine(self, event: engine_ev.Event) -> None:

@@ -1,18 +1,18 @@
 """A fast model of the group layer (membership and messaging) that implements only its contract: views and totally
 ordered messages.
 
+The real engines have their own simulations (`group`, `corosync`), in which every heartbeat is sent. Heartbeats make up
+most of the cost of simulating a cluster. Here a view follows directly from the network's cuts and from which engines
+are running.
+
 Terms:
 - engine: the process that provides the group layer on a node. Its client is the manager, the node's main process.
 - ring: a set of engines that can all reach each other. Its coordinator, the node with the lowest id, orders the
   messages.
-- view: a membership that the nodes have agreed on. It consists of a ring and the managers that have joined it.
+- view: an agreed membership. It consists of a ring and the managers that have joined it.
 - transitional members: the members that have moved together from the previous view to the current one.
 - renewal: a peer's answer to a heartbeat. It extends the node's lease, the time until the node must self-fence.
-- agreed settings (`Agreed`): the settings that all nodes share. Their epoch increases with each change.
-
-The real engines have their own simulations (`group`, `corosync`), in which every heartbeat is sent. Heartbeats make up
-most of the cost of simulating a cluster. Here a view follows directly from the network's cuts and from which engines
-are running.
+- agreed settings: the settings that all nodes share. Their epoch increases with each change.
 
 The model keeps these properties of the real engines:
 - A loss is noticed after the token timeout, and a return sooner.
@@ -39,7 +39,7 @@ from quorate.simulation.world import World
 
 LATENCY_NS = (50_000, 600_000)  # The latency from a node into the total order, and from there to each node.
 VIEW_AGREEMENT_NS = (60 * MILLISECOND, 400 * MILLISECOND)  # The time to agree on a view with an additional node.
-# How often to retry a view that waits for a stalled member that has not timed out yet.
+# A view cannot form while a member is stalled but has not timed out yet. This is how often it is tried again.
 STALLED_POLL_NS = 100 * MILLISECOND
 WINDOW_BYTES = 4096  # The flow-control window on a slow link.
 
@@ -79,7 +79,7 @@ class _EngineState:
         self.host = host
         self.counter = 0  # The counter of the newest view that it has seen.
         self.down_since: int | None = 0  # Since when it has been stopped or stalled, or None while it runs.
-        self.agreed: Agreed | None = None  # The agreed settings that it uses.
+        self.agreed: Agreed | None = None
         self.is_running = False
         self.reset()
 
@@ -298,7 +298,7 @@ class Views:
         engine.host.on_engine_event(group.ViewChanged(view=view))
 
     def _can_hear(self, node: int, other: int) -> bool:
-        """Return whether a message from `other` would reach `node` now."""
+        """Return whether a message from the sender would reach the receiver now."""
         if self._engines[node].down_since is not None or self._engines[other].down_since is not None:
             return False
         return node == other or not self.network.has_cuts() or self.network.unreachable_since(other, node) is None
@@ -393,8 +393,10 @@ class Views:
         return any(self._engines[node].ring is None and node in ring_members for node in nodes)
 
     def _is_cut_off(self, node: int, nodes: tuple[int, ...]) -> bool:
-        """Return whether a node has been cut off for less than the token timeout. No view can form with it, but it is
-        not yet declared lost.
+        """Return whether the node cannot reach one of these nodes.
+
+        The caller passes nodes that have not timed out for each other yet. So no view can form with this node, but it
+        is not yet declared lost.
         """
         return self.network.has_cuts() and any(
             self.network.unreachable_since(node, other) is not None for other in nodes if other != node

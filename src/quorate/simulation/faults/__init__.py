@@ -1,8 +1,8 @@
 """The faults of a simulated cluster. Each is defined once, in `nodes` or `surroundings`, and has a row in `table`.
 
-A fault is a value: `PowerCut(node="n2", ns=5 * SECOND).inject(cluster)`. Campaigns (the kinds of runs of
-`quorate simulate`), `quorate prove`, `quorate what-if` and tests all inject these values. Campaigns can also draw them
-at random from the seed. docs/extending.md explains how to add one.
+A fault is an immutable value, such as a `PowerCut` with a node and a duration. Its `inject(cluster)` applies it.
+Campaigns (the kinds of runs of `quorate simulate`), `quorate prove`, `quorate what-if` and tests all inject these
+values. Campaigns can also draw them at random from the seed. docs/extending.md explains how to add one.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from quorate.simulation.cluster import SimulatedCluster
 class Fault(msgspec.Struct, frozen=True, kw_only=True):
     """The base class of faults. A fault ends by itself after `ns`. If that is None, it lasts until `repair` is called."""
 
-    ns: int | None = None  # The duration of the fault, in nanoseconds.
+    ns: int | None = None
 
     def inject(self, cluster: SimulatedCluster) -> None:
         """Start the fault now."""

@@ -203,7 +203,8 @@ class StopProcess(NodeFault, frozen=True, kw_only=True):
 
 
 class AgentTrouble(Fault, frozen=True, kw_only=True):
-    """All agents fail and hang with these probabilities. This affects only the agents of `random_faults`."""
+    """All agents fail and hang with these probabilities. This affects only the agents of the `random_faults` campaign.
+    """
 
     fail: float
     hang: float
@@ -223,7 +224,7 @@ class AgentTrouble(Fault, frozen=True, kw_only=True):
 
 
 class SlowStops(Fault, frozen=True, kw_only=True):
-    """Each stop of a running service takes `stop_ns`. This affects only the agents of `random_faults`."""
+    """Each stop of a running service takes `stop_ns`. This affects only the agents of the `random_faults` campaign."""
 
     stop_ns: int
 
@@ -235,8 +236,8 @@ class SlowStops(Fault, frozen=True, kw_only=True):
 
 
 class ActionsFail(NodeFault, frozen=True, kw_only=True):
-    """Some operations of one resource always fail, or hang, on one node. This does not affect the agents of
-    `random_faults`.
+    """Some operations of one resource always fail, or hang, on one node. This does not affect the agents of the
+    `random_faults` campaign.
     """
 
     resource: str

@@ -20,7 +20,7 @@ from . import Fault, NodeFault
 
 
 class Partition(Fault, frozen=True, kw_only=True):
-    """A network partition: only nodes within the same one of `sides` can reach each other. When it ends, the whole
+    """A network partition: only nodes within the same group of `sides` can reach each other. When it ends, the whole
     network is healed.
     """
 
@@ -298,7 +298,9 @@ class ArbiterCut(Fault, frozen=True, kw_only=True):
 
 
 class ArbiterLies(Fault, frozen=True, kw_only=True):
-    """An arbiter with a veto, whose consent a partition needs, objects to one node for no reason or does not answer it."""
+    """An arbiter whose consent a partition needs (a veto arbiter) objects to one node for no reason, or does not answer
+    it.
+    """
 
     arbiter: str
     node: str

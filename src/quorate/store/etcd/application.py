@@ -1,7 +1,8 @@
 """The ASGI application that serves the endpoints of etcd's JSON API, and its access control.
 
 The etcd gateway (`process`) runs it. Requests are translated by `messages` and sent to this node's replicated key-value
-store over a `StoreLink`.
+store over a `StoreLink`. There are no passwords: on loopback, the kernel knows which user owns the other end of a
+connection.
 """
 
 from __future__ import annotations
@@ -28,8 +29,6 @@ from . import messages as etcd
 from .link import StoreLink
 from .messages import FAILED_PRECONDITION, INVALID, EtcdError, error_for_refusal, permission_error, unimplemented_error
 
-# Identify the user of a request, and the keys that this user may access. There are no passwords: on loopback, the
-# kernel knows which user owns the other end of a connection.
 
 
 ROOT = "root"

@@ -17,7 +17,8 @@ from quorate.host.web.entrance import LimitedListener
 from quorate.model.access.table import CONNECTIONS, GATEWAY
 
 _LIMIT = GATEWAY.limits[CONNECTIONS]
-# All users outside `allow` share this uid, because one person with subordinate uids has thousands.
+# All users who are not in the gateway's `allow` setting share this uid and its quota. Otherwise one person with
+# subordinate uids would get thousands of quotas.
 _OTHER_UID = -1
 
 
@@ -33,7 +34,7 @@ def find_uids(names: Iterable[str]) -> set[int]:
 class PerUserListener(LimitedListener):
     """A listening socket that applies the gateway's per-user limits, even to connections that have sent nothing yet."""
 
-    # never reached: the per-user limits apply first
+    # The base class's own limits are set so high that the per-user limits always apply first.
     connections_max = each_max = 2 * (_LIMIT.root + _LIMIT.others)
 
     def __init__(self, listening_socket: socket.socket, allowed_uids: Collection[int]) -> None:

@@ -27,7 +27,7 @@ RECONNECT_SECONDS = 0.2
 CONNECT_SECONDS = 2.0  # how long to wait for a store that is being replaced
 ANSWER_SECONDS = 8.0  # the store replies within 3 s, and is killed if it hangs for this long
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # for all watches together
-_FRAME_BYTES = 64  # the overhead that is counted for each queued frame
+_FRAME_BYTES = 64  # counted for each queued frame
 
 AnyRequest = requests.Request | requests.Watch | requests.Unwatch
 
@@ -130,6 +130,7 @@ class StoreLink:
             except (_ConnectionClosed, TimeoutError):
                 continue
         reason = say("store.not-now")
+        # "may-count": the change may have been applied although no reply came.
         raise unavailable_error(reason if may_repeat else say("store.may-count", why=reason))
 
     async def _await_reply(self, number: int) -> requests.Answered:

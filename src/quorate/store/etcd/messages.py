@@ -139,7 +139,7 @@ def grant_request(fields: Message) -> requests.Grant:
     _check_fields(fields, "TTL")  # an id that the client chooses could belong to another client
     seconds = _number_field(fields, "TTL")
     if seconds > TTL_MAX:
-        raise EtcdError(400, 11, "etcdserver: too large lease TTL")
+        raise EtcdError(400, 11, "etcdserver: too large lease TTL")  # 11 is gRPC's OUT_OF_RANGE.
     return requests.Grant(1000 * max(TTL_MIN, seconds))
 
 
@@ -312,6 +312,9 @@ def _transaction_json(header: Message, answer: requests.TransactionDone) -> Mess
 
 
 def _step_json(step: requests.TransactionDone | int | None, revision: int) -> Message:
+    """Build the response to one step of a transaction. The step's result is None for a put, the number of deleted keys
+    for a delete, or the result of a nested transaction.
+    """
     match step:
         case None:
             return {"response_put": {"header": {"revision": str(revision)}}}

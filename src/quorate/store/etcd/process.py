@@ -71,7 +71,7 @@ async def serve(
 
 def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the gateway in the forked process, and return its exit status."""
-    # Release all other files that were inherited from the supervisor.
+    # Close all other files that were inherited from the supervisor.
     unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
     log = Log(settings.node, "etcd", settings.log_file)
     try:

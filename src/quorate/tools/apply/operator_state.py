@@ -1,7 +1,8 @@
 """The state that operators set while they run a cluster, and how a document of `quorate apply` changes it.
 
 This state consists of standby and maintenance of nodes, stopped and unmanaged resources, moves and bans, cluster-wide
-maintenance, and the secrets that `cibsecret` keeps. A document does not undo any of it that it does not name.
+maintenance, and the secrets that `cibsecret` keeps. Applying a document changes only the operator state that the
+document mentions.
 """
 
 from __future__ import annotations
@@ -74,9 +75,9 @@ def _add_pair(used_ids: set[str], element: Element, tag: str, name: str, value: 
 
 
 def copy_operator_state(used_ids: set[str], old: Element, new: Element) -> None:
-    """Copy operator state that the new definition of a resource does not name from its old definition.
+    """Copy operator state from the old definition of a resource to the new one, unless the new one sets it itself.
 
-    This includes state that it inherited from a group or clone that it has left.
+    If the resource has left a group or clone, the state that it inherited from there is copied too.
     """
     container_ids = {container.get("id") for container in new.iterancestors(*CONTAINER_TAGS)}
     former_containers = [
@@ -138,8 +139,8 @@ def describe_active_state(cib: Cib) -> list[str]:
 
 
 def after_maintenance(cib: Cib) -> Element | None:
-    """Return a copy of the CIB in which all maintenance has ended and everything is managed, or None if that is already
-    so.
+    """Return a copy of the CIB in which all maintenance has ended and everything is managed. Return None if there is
+    nothing to change.
     """
     root = copy.deepcopy(cib.root)
     pairs = [
@@ -178,8 +179,8 @@ def _is_active(pair: Element) -> bool:
 def stage_node_line(session: Session, line: LoadedLine, element: Element) -> list[tuple[str, str]]:
     """Stage a `node` line, whose parsed form is `element`.
 
-    Return the transient attributes that must be cleared, as (node, attribute). standby=off already holds if standby was
-    never set, and `true` means the same as `on`. Raises LanguageError.
+    Return the transient attributes that must be cleared, as (node, attribute). Values are compared by meaning:
+    standby=off equals an unset standby, and `true` equals `on`. Raises LanguageError.
     """
     staged = session.staged
     node_names = staged.node_names()

@@ -1,9 +1,9 @@
 """Compare a document of `quorate apply` (a file that declares the desired settings and resources) with the running
 cluster, plan the changes, and execute them.
 
-Everything is checked before anything changes. Then the cluster-wide settings (`Agreed`) change, on all nodes or on
-none, and then the CIB changes in one patch. The patch applies only to the version on which the plan was made. After a
-concurrent change the plan is made again, and the run continues only if it is the same.
+Everything is checked before anything changes. The cluster-wide settings (`Agreed`) change first, on all nodes or on
+none. Then the CIB changes in one patch, which applies only to the CIB version on which the plan was made. After a
+concurrent change the plan is made again, and the run continues only if the new plan is the same.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class Outage(msgspec.Struct, frozen=True, kw_only=True):
     stops: tuple[str, ...] = ()  # stopped or removed, as the configuration says
     unplaceable: tuple[str, ...] = msgspec.field(default=(), name="lost")  # should run, but can no longer run anywhere
     starts: tuple[str, ...] = ()  # not running now, and will be started
-    deferred: tuple[str, ...] = ()  # interrupted later, when a maintenance ends
+    deferred: tuple[str, ...] = ()
 
     @property
     def longest_s(self) -> float:
@@ -64,12 +64,12 @@ class Outage(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def interrupted(self) -> tuple[str, ...]:
-        """The services that the change interrupts, stops or loses."""
+        """The services that the change interrupts, stops, or leaves without a node to run on."""
         return (*self.downtime_s, *self.stops, *self.unplaceable)
 
 
 def predict_outage(current: Cib, result: Cib, now: LocalTime) -> Outage:
-    """Predict the outage that a change causes. `result` has the same status section as `current`."""
+    """Predict the outage that a change causes. Both CIBs have the same status section."""
     outage = _transition_outage(result.copy().root, now)
     cib_after_maintenance = after_maintenance(result)
     if cib_after_maintenance is None:
@@ -128,7 +128,7 @@ def _transition_outage(root: etree._Element, now: LocalTime) -> Outage:
     )
 
 
-ATTEMPTS = 10  # attempts to apply the patch; each can lose against a concurrent change
+ATTEMPTS = 10  # an attempt fails if another client has changed the CIB in the meantime
 _POLL_SECONDS = 0.5
 _UNREACHABLE_STATES = ("unseen", "lost")  # states of a node that is unreachable and may still run services
 # States of an offline node: fenced, shut down cleanly, shut down with resources still running, and presumed off.
@@ -145,7 +145,7 @@ class Limits(msgspec.Struct, frozen=True, kw_only=True):
     """What a run may do, and how long it waits."""
 
     force: bool = False
-    outage_s: float | None = None  # the longest allowed outage; None: no limit
+    outage_s: float | None = None  # None: no limit
     wait_s: int = 0  # the wait for the cluster to be ready, and again for its actions; 0: no wait
 
 
@@ -154,8 +154,8 @@ class ApplyPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     new_settings: Agreed | None  # the new cluster-wide settings; None: unchanged
     settings_changes: tuple[str, ...]  # a description of each changed setting
-    change: resources.ResourceChange
-    outage: Outage  # the change to the CIB
+    change: resources.ResourceChange  # the change to the CIB
+    outage: Outage  # the predicted effect of that change
     kept_operator_state: tuple[str, ...]  # standby, maintenance and the like that stay in force
     ended_operator_state: tuple[str, ...]  # those that the document ends
     warnings: tuple[str, ...]
@@ -348,7 +348,8 @@ def _check_settings(cluster: SettingsClient, agreed: Agreed, force: bool) -> lis
 
 
 def _absent_node_warnings(status: protocol.StatusReply, *, needs_all: bool) -> Iterator[str]:
-    """Yield a warning for each absent node, or raise NotReady if `needs_all` is set and the node's state is unknown.
+    """Yield a warning for each absent node. With `requires_known_state`, raise `NotReady` for a node whose state is
+    unknown.
 
     A node that is not known to be off may run services. If the change added the cluster's first fence device, that node
     would be powered off.
@@ -365,7 +366,7 @@ def _absent_node_warnings(status: protocol.StatusReply, *, needs_all: bool) -> I
 
 
 def _without_new_nodes(result: Cib, current: Cib) -> Cib:
-    """Return a copy of `result` without the new nodes.
+    """Return a copy of `new_cib` without the nodes that the change adds.
 
     The scheduler would fence a node that is missing from the status section, but the cluster knows that a new node has
     never run anything.

@@ -46,9 +46,8 @@ from . import operator_state
 from .document import Document, ResourcesTable
 from .operator_state import set_roles, stage_node_line
 
-# Properties that the cluster writes itself.
 WRITTEN_BY_CLUSTER = ("dc-version", "cluster-name", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh")
-# Properties that a new cluster starts with. Any other value was set by the operator.
+# The (name, value) pairs of the properties that a new cluster starts with. Any other value was set by the operator.
 INITIAL_PROPERTIES = ((OPTION, REFUSED), (FAILOVER_TIME, AUTO))
 _OPTION_KEYWORDS = ("property", "rsc_defaults", "op_defaults")
 _PARENT_KEYWORDS = ("group", "clone", "ms", "promotable", "bundle")
@@ -59,7 +58,7 @@ _LINE_PREFIX = re.compile(r"line (\d+): (.*)", re.DOTALL)
 class ResourceChange(msgspec.Struct, frozen=True, kw_only=True):
     """A change to the CIB that a document asks for."""
 
-    result: Cib  # The CIB after the change.
+    result: Cib
     patch: bytes = b""  # Empty if the configuration does not change.
     diff_lines: tuple[str, ...] = ()  # The diff to show to the user.
     cleared_attributes: tuple[tuple[str, str], ...] = ()  # The transient attributes to delete, as (node, attribute).
@@ -89,7 +88,7 @@ def plan_change(
 ) -> ResourceChange:
     """Compute the change to the CIB that a document asks for.
 
-    `nodes` maps the name of each node that the cluster will have to its id. Some of them may not be in the
+    `node_ids` has the id of each node that the cluster will have, by name. Some of those nodes may not be in the
     configuration yet. Raises CommandFailed.
     """
     session = _ApplySession(call, current_cib)
@@ -229,7 +228,8 @@ def _xml_members(staged: StagedCib, line: LoadedLine) -> list[Element]:
 def _remove_objects(staged: StagedCib, table: ResourcesTable, defined: set[tuple[str, str]]) -> None:
     """Delete the objects that `absent` and `prune` select.
 
-    The members of a group or clone are deleted with it, unless the document defines them.
+    `defined_keys` has the (keyword, id) of each object that the document defines. The members of a group or clone are
+    deleted with it, unless the document defines them.
     """
     existing_objects = [item for item in objects(staged.configuration) if item.keyword != "node"]
     if node := next(
@@ -333,7 +333,7 @@ def _restore_unchanged(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> 
     """Restore the original XML of each object whose meaning has not changed, provided that its original ids are still
     free.
 
-    `objects` holds pairs of the original element and its counterpart in `cib`.
+    Each pair holds the original element and its counterpart in `cib`.
     """
     cib.invalidate_caches()
     used_ids = set(cib.ids())
@@ -347,8 +347,8 @@ def _restore_unchanged(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> 
 def _is_equivalent(old: Element, new: Element, referenced: Container[str]) -> bool:
     """Return whether two objects have the same meaning.
 
-    Members are compared by name only, because they are separate objects. Ids are ignored unless they are in
-    `referenced`, the ids that an `id-ref` points to.
+    Members are compared by name only, because they are separate objects. Ids are ignored, except for `referenced_ids`,
+    to which an `id-ref` points.
     """
     return _canonical_form(old, referenced) == _canonical_form(new, referenced)
 
@@ -411,7 +411,7 @@ def _verify(session: _ApplySession, document: Document, force: bool) -> list[str
 
 
 def _is_new(staged: StagedCib, name: str, text: str) -> bool:
-    """Return whether the finding `text` is about an attribute that the object `name` did not already have.
+    """Return whether a finding is about an attribute that the object did not already have.
 
     An attribute name that looks misspelt, but was accepted earlier, must not block every later change to the same
     object.

@@ -142,8 +142,8 @@ class FilePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The planned change to this machine's quorate.toml."""
 
     machine: NodeSetup
-    text: str  # The new content of the file.
-    lines: tuple[str, ...]  # The diff. Empty if the file does not change.
+    text: str
+    lines: tuple[str, ...]  # Empty if the file does not change.
     warnings: tuple[str, ...]
 
 
@@ -299,7 +299,7 @@ def _check_machine(call: Invocation, document: Document, settings: Settings, for
 def _with_values(text: str, values: Raw, replaced: tuple[str, ...] = ()) -> str:
     """Return the text of a TOML file with `values` set, preserving comments and other keys.
 
-    The keys in `replaced` are not merged: they get exactly the value in `values`, or are deleted.
+    The `replaced_keys` are not merged: they get exactly the value in `values`, or are deleted.
     """
     file, before = tomlkit.parse(text), values_of(text)
     for key in replaced:

@@ -1,10 +1,10 @@
 """Backends through which a command reads and writes the CIB: the live cluster, or a file (CIB_file, CIB_shadow).
 
-CIB_shadow takes precedence over CIB_file, which then represents the cluster behind the shadow configuration. CIB_user
-names the user whose permissions apply.
+If both variables are set, the command works on CIB_shadow, and CIB_file stands in for the cluster that the shadow
+configuration belongs to. CIB_user names the user whose permissions apply.
 
-Both backends implement one protocol, so every administrative action in `tools/commands` is written only once. Offline,
-an operation that needs a running cluster (fencing, waiting, cleanup) raises CommandFailed(102).
+Both backends implement one protocol, so every administrative action in `tools/commands` is written only once. On a
+file, an operation that needs a running cluster (fencing, waiting, cleanup) raises CommandFailed(102).
 """
 
 from __future__ import annotations

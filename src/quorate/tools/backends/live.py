@@ -41,7 +41,7 @@ class LiveBackend:
         wire: ManagerTransport | None = None,
         argv: Sequence[str] = (),
     ) -> None:
-        """Connect to the manager whose socket is in `directory`, unless `wire` already provides a connection.
+        """Connect to the manager whose socket is in `run_directory`, unless `transport` already provides a connection.
 
         `groups` are the groups of `user`. `argv` holds the arguments after the command name; they are recorded in the
         configuration history.

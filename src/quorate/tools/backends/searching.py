@@ -1,8 +1,9 @@
-"""Run potentially slow XPath searches in the client process, with a time limit, because the manager does not run them.
+"""Run potentially slow XPath searches in the client process, with a time limit, because the manager daemon does not run
+them.
 
-The targets of a change are also resolved here. The cluster receives them by id, together with the values that the
-search tested. If another client changed them in the meantime, nothing matches any more, just as if the search had found
-nothing.
+If such a search selects the targets of a change, they are also found here. The cluster then receives the targets by id,
+together with the values that the search tested. If another client has changed those values in the meantime, the targets
+no longer match, and the result is the same as if the search had found nothing.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ def run_with_timeout(work: Callable[[], T], seconds: float = LIMIT_SECONDS) -> T
 
 
 def resolve_to_ids(cib: Cib, kind: str, search: str, xml: bytes | None) -> tuple[str, str | None, bytes | None] | None:
-    """Rewrite an operation so that it addresses its targets by id instead of by the XPath `search`.
+    """Rewrite an operation so that it addresses its targets by id instead of by `xpath`.
 
     Return its kind, XPath and XML, or None if there is nothing to do.
     """

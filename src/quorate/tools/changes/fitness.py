@@ -37,7 +37,7 @@ from ..setup.check import examine_link, faulty_arbiters
 
 
 def check_fitness(config: Path, agreed: Agreed) -> Fitness:
-    """Check the proposed settings `agreed` on the node whose quorate.toml is `config`, and return the report."""
+    """Check the proposed cluster-wide settings on the node whose quorate.toml is `config`, and return the report."""
     start_time = time.time()
     objections: list[str] = []
     arbiter_problems: dict[str, str] = {}

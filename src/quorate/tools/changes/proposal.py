@@ -102,13 +102,13 @@ def propose(
     before_change: Callable[[], None] | None = None,
     ignore_files: bool = False,
 ) -> bool:
-    """Check and show the settings `agreed`, ask for confirmation, and apply them to the cluster.
+    """Check and show `new_settings`, ask for confirmation, and apply them to the cluster.
 
     Return whether they were applied: False if nothing differs, after --dry-run, or if the user declines. Raises
     CommandFailed with the objections.
 
-    `before_change` is called after the confirmation and before the change.
-    `ignore_files` allows quorate.toml files that were edited by hand, for a change that adopts such an edit.
+    `before_change` is called after the confirmation and before the change. `allow_edited_files` accepts quorate.toml
+    files that were edited by hand, for a change that adopts such an edit.
     """
     current = cluster.agreed
     if agreed.is_equivalent(current):
@@ -206,7 +206,9 @@ def _objections(reports: FitnessReports, expected_file: Agreed | None, engine: s
 
 
 def _new_advice(local: Settings, current: Agreed, agreed: Agreed) -> Iterator[str]:
-    """Yield the advice against settings that are valid but unwise, if it did not already apply before the change."""
+    """Yield the advice against valid but unwise choices in the new settings. Advice that already applies to the current
+    settings is left out.
+    """
     current_codes = {advice.code for advice in current.apply_to(local).advice()}
     yield from (in_words(advice.what) for advice in agreed.apply_to(local).advice() if advice.code not in current_codes)
 

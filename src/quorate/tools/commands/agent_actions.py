@@ -24,7 +24,7 @@ from ..failure import CommandFailed, Exit
 from . import agents
 
 OUTPUT_BYTES_MAX = 1024 * 1024
-TASKS = {  # crm_resource's option -> the agent's action
+TASKS = {  # the keys are options of crm_resource
     "force-check": "monitor",
     "force-start": "start",
     "force-stop": "stop",

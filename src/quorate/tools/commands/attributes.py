@@ -4,7 +4,8 @@ Permanent attributes are nvpairs in the configuration. Transient attributes go t
 cluster, or into the status section of an offline CIB. This module decides in which set, and under which id, a new value
 is stored.
 
-The behaviour was measured on crm_attribute of Pacemaker 2.1.5. Deviation: here, defaults need no node.
+The behaviour was measured on crm_attribute of Pacemaker 2.1.5. Unlike there, resource and operation defaults can be
+accessed without naming a node.
 """
 
 from __future__ import annotations

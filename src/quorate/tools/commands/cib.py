@@ -96,10 +96,10 @@ def empty(schema: str | None = None) -> str:
 
 
 def upgrade(backend: Backend) -> None:
-    """Upgrade the configuration to the current schema, including the defaults that an old one keeps among the cluster
-    options.
+    """Upgrade the configuration to the current schema.
 
-    Each step preserves the meaning of the configuration, in case the next step fails.
+    An old configuration keeps some defaults among the cluster options, so those are moved first. Each step preserves
+    the meaning of the configuration, in case the next step fails.
     """
     for step in move_operations(backend.cib()):
         backend.change(step.kind, section=step.section, xml=step.xml, allow_create=step.allow_create)

@@ -79,8 +79,9 @@ def confirm(backend: Backend, target: str, *, forced: bool = False) -> None:
 def false_confirmation_warning(backend: Backend, target: str) -> str:
     """Return a warning about the consequences of wrongly confirming that a node is off.
 
-    The warning depends on what the node holds in the two-node store: the keys of a primary, or claims (the exclusive
-    right to run a job). It is only advice, so the result is "" if the node holds nothing or that is unknown.
+    The warning depends on what the node holds in quorate's two-node key-value store: the keys that make it the primary
+    of a service such as a database, or claims (the exclusive right to run a job). It is only advice, so the result is
+    "" if the node holds nothing, or if the query fails.
     """
     try:
         values = backend.attributes(won.ATTRIBUTE, node=target)

@@ -1,7 +1,7 @@
 """Sets and deletes the parameters, meta attributes and utilization of resources, with the semantics of crm_resource.
 
-The members of a group, clone or bundle inherit its meta attributes unless they set their own value. Such values are
-therefore changed too, so that the cluster does what the user asked for.
+The members of a group, clone or bundle inherit its meta attributes unless they set their own value. When such an
+attribute is changed, the members' own values are changed too, so that the cluster does what the user asked for.
 
 Source: crm_resource of Pacemaker 2.1.5 on CIB_file. Deviations: members of a cloned group are changed too; a value that
 comes from a template or from a shared attribute set is overridden; a deletion deletes all values.
@@ -33,14 +33,14 @@ CHECKED_META_ATTRIBUTES = ("target-role", "is-managed", "maintenance")
 class ParameterChange(msgspec.Struct, frozen=True, kw_only=True):
     """One attribute (nvpair) that was set or deleted."""
 
-    owner: str  # The id of the resource that was changed.
-    id: str  # The id of the nvpair.
+    owner: str  # The resource that was changed.
+    id: str
     set_id: str | None  # The id of the set, if the pair is new or the caller named a set.
     name: str
     value: str | None
-    old_value: str | None = None  # The previous value.
+    old_value: str | None = None
     note: str = ""  # For the user: which other values exist, or why a different resource was changed.
-    tag: str = ""  # The XML tag of the owner.
+    tag: str = ""  # The XML tag of that resource.
     kind: str = INSTANCE  # The XML tag of the attribute set that holds the value.
     containing_set_id: str = ""  # The id of that attribute set.
 

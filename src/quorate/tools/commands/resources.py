@@ -27,7 +27,7 @@ from ..failure import CommandFailed, Exit, NotFound
 from ..monitor.resources import bundle_parts, nodes_of
 
 INSTANCE, META, UTILIZATION = "instance_attributes", "meta_attributes", "utilization"
-ELEMENT = "element"  # attributes of the XML element itself
+ELEMENT = "element"  # used in place of a set tag, for the attributes of the resource's XML element itself
 POLL_INTERVAL_MS = 250  # the interval at which `wait_for` polls
 RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle", "template")
 
@@ -88,9 +88,9 @@ def require(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource:
 
 
 def require_whole(ws: WorkingSet, name: str) -> Resource:
-    """Return a resource that a constraint or a target role can apply to, which a single clone instance is not.
+    """Return the resource with this id, but refuse a single clone instance.
 
-    Raises CommandFailed(2, 105).
+    Constraints and target roles cannot apply to a single instance. Raises CommandFailed(2, 105).
     """
     rsc = require(ws, name, anonymous=True)
     if ":" in name and rsc.enclosing_clone is not None:
@@ -153,7 +153,7 @@ def _collect_raw(rsc: Resource, names: list[str]) -> None:
 
 
 def operations(ws: WorkingSet, *, resource: str | None, node: str | None, active: bool) -> Iterator[RecordedOperation]:
-    """Yield the recorded operations node by node, in call order. With `active`, yield only those since the last start."""
+    """Yield the recorded operations node by node, in call order."""
     for state in ws.cib.iterfind("status/node_state"):
         state_node = ws.node_by_name.get(state.get("uname", "")) or ws.node_by_id.get(state.get("id", ""))
         if state_node is None or (node is not None and state_node.name != node):
@@ -298,9 +298,7 @@ def wait_for(
 
 
 def _instances(ws: WorkingSet, name: str) -> list[Resource]:
-    """Return the resources that a change to the configured resource affects: all instances, whichever of them `name`
-    names.
-    """
+    """Return all instances of the configured resource, even if `name` is the id of only one of them."""
     base_id = name.partition(":")[0]
     return [rsc for rsc in ws.all_resources if rsc.id.partition(":")[0] == base_id]
 

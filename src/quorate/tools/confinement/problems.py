@@ -1,13 +1,9 @@
 """Finds processes that are not confined and accesses that were denied, each with the commands that fix it.
 
-`quorate doctor` and `quorate confinement` use this.
-
-Terms:
-- module: the kernel's security module, SELinux or AppArmor.
-- role: a kind of quorate process that has its own SELinux domain or AppArmor profile. "arbiter" and "witness" are the
-  tie-breaker servers, which run as systemd units of their own.
-- need (`Need`): a path that a process must access, and what it uses the path for.
-- `Said`: a translatable message, as `say` returns it.
+`quorate doctor` and `quorate confinement` use this. A role is a kind of quorate process that has its own SELinux domain
+or AppArmor profile. The roles "arbiter" and "witness" are the tie-breaker servers, which run as systemd units of their
+own. A `Need` is a path that a process must access, and what it uses the path for. `Said` is a translatable message, as
+`say` returns it.
 """
 
 from __future__ import annotations
@@ -41,7 +37,7 @@ class ConfinedProcess(msgspec.Struct, frozen=True, kw_only=True):
     """A running process and its confinement."""
 
     role: str
-    pid: int  # The PID.
+    pid: int
     started_at: float  # The start time, in seconds since the epoch.
     label: str  # Its SELinux context or AppArmor profile.
     is_confined: bool

@@ -150,7 +150,9 @@ def _file_system_of(directory: Path) -> os.statvfs_result:
 
 
 def _last_exit_problems(settings: Settings) -> Iterator[peer_requests.MachineProblem]:
-    """Yield why quorate is not running here, if its last start failed, it waits for a link, or it exited by itself."""
+    """Yield why quorate is not running here, if it has recorded a reason: its last start failed, it is waiting for a
+    heartbeat link, or it exited by itself.
+    """
     try:
         reason = Path(settings.run_dir, LAST_EXIT_FILE).read_text(errors="replace")
     except OSError:  # it has not run since boot, or it stopped cleanly
@@ -221,8 +223,8 @@ def _add_cluster_facts(facts: Facts, environ: Mapping[str, str], uninspected: li
 
 
 def _query_network_problems(settings: Settings, uninspected: list[str]) -> tuple[protocol.NetworkProblem, ...]:
-    """Ask the manager for network problems. This is a separate query, because during an upgrade a manager may not know
-    it yet.
+    """Ask the manager for network problems. This is a separate query, because during an upgrade the manager may be an
+    older release that does not support it.
     """
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
@@ -264,7 +266,7 @@ def _query_peers(
         except msgspec.MsgspecError:
             uninspected.append(f"{name}: its reply is from another version")
             continue
-        # when the peer read its clock, by our clock
+        # the earliest and latest time, by our clock, at which the peer can have read its clock
         earliest_ms, latest_ms = start_time * 1000 + report.took_ms, end_time * 1000
         peers[name] = Peer(
             version=report.version,
@@ -335,7 +337,7 @@ def _renewal_gap_ms(settings: Settings) -> int:
     """Return the longest time for which this node's lease was not renewed. A node self-fences when its lease expires.
 
     The result is 0 if no process feeds a watchdog or enforces the lease here. It is also 0 if the manager does not
-    answer, which the querying node sees for itself.
+    answer; the querying node notices a missing manager by itself.
     """
     if not has_feeder(settings.watchdog.timeout_ms if settings.watchdog.device else 0, settings.arbiters):
         return 0

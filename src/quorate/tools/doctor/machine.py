@@ -164,7 +164,8 @@ def _is_writable(mount_fields: str, fs_fields: str) -> bool:
 
 
 ROOT = Path("/")
-# the least time for which logind must be able to delay a reboot: long enough for another node to reboot
+# the shortest acceptable InhibitDelayMaxSec: logind must be able to delay a reboot long enough for another node to
+# reboot
 DELAY_SECONDS_MIN = 600
 # sorts after the drop-in of unattended-upgrades, which sets 30 s
 DROP_IN = "/etc/systemd/logind.conf.d/zz-quorate.conf"
@@ -251,8 +252,8 @@ def _read_text(path: Path) -> str:
         return ""
 
 
-# Problems of this node's key-value store that need an operator: why it stays closed (refuses requests), values that
-# were set aside as no longer valid, and a Patroni whose retry timeout is too short.
+# Problems of this node's key-value store that need an operator: the store stays closed (refuses requests), it has set
+# values aside as no longer valid, or a Patroni that uses it has too short a retry timeout.
 
 
 STORE_CODE = "store-trouble"

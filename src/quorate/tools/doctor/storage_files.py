@@ -115,7 +115,8 @@ def is_admitted(patterns: list[str], device: str) -> bool:
 def _has_exports(root: Path) -> bool:
     """Return whether a volume is exported here.
 
-    What an export needs is created when the first one starts, so it can only go missing after that.
+    The udev rule and the directory that exports need are created when the first export starts. Until then, their
+    absence is not a problem.
     """
     names = [path / "dm/name" for path in (root / "sys/block").glob("dm-*")]
     return any((_read_text(name) or "").startswith("front-") for name in names)
@@ -124,8 +125,8 @@ def _has_exports(root: Path) -> bool:
 def _check_udev(root: Path) -> Iterator[MachineProblem]:
     """Check that a udev rule keeps udev from reading the exported devices.
 
-    The rule must sort after the device mapper's rules and before those that read a disk: 10 and 13 in LVM's numbering,
-    55 and 60 in Debian's.
+    The rule's file must sort after the device mapper's rules and before those that read a disk. That is between 10 and
+    13 in LVM's numbering, and between 55 and 60 in Debian's.
     """
     if not _has_exports(root):
         return

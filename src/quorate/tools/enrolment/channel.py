@@ -1,9 +1,10 @@
 """The encrypted channel between `quorate invite` and `quorate join`, over which a new node gets its files.
 
 A handshake that is authenticated with the invitation code (`quorate.base.handshake`) is followed by encrypted,
-length-prefixed messages. Recorded traffic cannot be decrypted, even by someone who learns the code later. Up to version
-0.1.0 the keys were derived from the code alone. Such a peer is recognized by its first bytes: it gets no key, and is
-told that the versions differ.
+length-prefixed messages. Recorded traffic cannot be decrypted, even by someone who learns the code later.
+
+The legacy protocol, up to version 0.1.0, derived its session keys from the code alone. A peer that speaks it is
+recognized by its first bytes. It does not get the cluster key, and is told that the versions differ.
 
 Any protocol violation ends the exchange, with `ChannelError`, or with `AuthenticationError` for data that fails
 authentication.
@@ -37,7 +38,7 @@ class VersionMismatchError(ChannelError):
 
 
 class EnrolmentChannel:
-    """One end of the channel. Call `join` or `invite` first, to run the handshake."""
+    """One end of the channel. Call `handshake_as_joiner` or `handshake_as_inviter` first."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
@@ -96,7 +97,7 @@ class EnrolmentChannel:
             raise ChannelError(error.strerror or "the connection ended") from None
 
     async def receive(self, kind: type[_T]) -> _T | enrolment.Refusal:
-        """Receive a message of type `kind`, or a refusal. It is authenticated before it is decoded. Raises
+        """Receive a message of the given type, or a refusal. It is authenticated before it is decoded. Raises
         AuthenticationError, ChannelError.
         """
         assert self._cipher is not None

@@ -37,7 +37,7 @@ class Invitation(msgspec.Struct):
     fetching_nodes: list[str] = msgspec.field(default_factory=list)  # Nodes that have just been sent the key.
     # Nodes that did not confirm that they wrote their files.
     unconfirmed_nodes: list[str] = msgspec.field(default_factory=list)
-    wrong_code_count: int = 0  # The number of wrong codes so far.
+    wrong_code_count: int = 0
 
     @property
     def is_over(self) -> bool:
@@ -103,9 +103,10 @@ class Listener:
         self._finished = asyncio.Event()
 
     async def serve(self, addresses: Sequence[str], port: int, seconds: float, on_ready: Callable[[str], None]) -> None:
-        """Serve the invited nodes until the invitation is over or `seconds` have passed.
+        """Serve the invited nodes until the invitation is over or the timeout expires.
 
-        Once it listens, call `on_ready` with one of its addresses. Raises CommandFailed if it cannot listen on any.
+        Once the server listens, it calls `on_ready` with one of its addresses. Raises CommandFailed if it cannot listen
+        on any.
         """
         servers: list[asyncio.Server] = []
         errors = []
@@ -239,7 +240,7 @@ def run_invitation(
 ) -> int:
     """Invite nodes, and wait until they have fetched their files.
 
-    `text` is the quorate.toml that the new nodes get, and `settings` is its parsed form. Raises CommandFailed.
+    `settings_text` is the quorate.toml that the new nodes get, and `settings` is its parsed form. Raises CommandFailed.
     """
     key = load_transfer_key(settings)
     addresses = [link.addresses[settings.node] for link in settings.links if not isinstance(link, SerialLink)]

@@ -76,7 +76,7 @@ def installed_fingerprints(settings: Settings) -> tuple[str, ...]:
 
 
 def engine_files(settings: Settings, text: str) -> list[tuple[Path, bytes, int]]:
-    """Return the path, content and mode of each file to write, the key first. Raises ValueError if `text` is not a
+    """Return the path, content and mode of each file to write, the key first. Raises ValueError if `key_text` is not a
     valid key.
     """
     path = key_path(settings)

@@ -3,8 +3,8 @@
 The scheduler records a `Reason` for each change of a score. This module turns those into causes (`ExplainedCause`),
 each of which names its constraint, attribute, failure or option. `quorate explain` formats the result as text or JSON.
 
-`ws` is the scheduler's working set (the unpacked CIB), and a `view` is the `Explanation` of one primitive. A node's
-`verdict` is "chosen", "possible", "forbidden" or "unavailable".
+`ws` is the scheduler's working set (the unpacked CIB). A node's `verdict` is "chosen", "possible", "forbidden" or
+"unavailable".
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ def find(ws: WorkingSet, name: str) -> Resource | None:
 def explain(plan: Schedule, rsc: Resource, visited: frozenset[int] = frozenset()) -> Explanation:
     """Explain where a primitive runs, and why.
 
-    `plan` must have been scheduled with `record_causes=True`, and `rsc` is a primitive of its working set. `visited`
-    holds the indexes of the dependent resources whose explanation led to this one.
+    `plan` must have been scheduled with `record_causes=True`, and `rsc` is a primitive of its working set. This
+    function recurses into the resources that `rsc` depends on; `visited_indexes` holds the resources that led here.
     """
     ws = plan.working_set
     assert ws is not None
@@ -85,7 +85,8 @@ def explain(plan: Schedule, rsc: Resource, visited: frozenset[int] = frozenset()
 def _nodes_for(ws: WorkingSet, rsc: Resource) -> list[Node]:
     """Return the nodes that a resource's explanation covers.
 
-    A bundle's container node exists for its own instance, which runs nowhere else. That needs no explanation.
+    A bundle's container node runs only its own instance, and that instance runs nowhere else. So container nodes are
+    left out, except that a bundle's instance gets its own container node instead of the other nodes.
     """
     bundle = rsc.top_with_bundle.bundle
     container_nodes = (
@@ -103,7 +104,7 @@ def _dependency_cause(
     """If `rsc` depends on a resource that does not run either, return a "needs" cause that names that resource and says
     why it does not run.
 
-    In a chain of such dependencies, the last one is named.
+    `placement` is the explanation of `rsc`. In a chain of such dependencies, the last one is named.
     """
     ws = plan.working_set
     assert ws is not None
@@ -154,8 +155,8 @@ def _forbids(cause: ExplainedCause) -> bool:
 def main_cause(view: Explanation, reported: Sequence[ExplainedCause] = ()) -> ExplainedCause | None:
     """Return the cause that best explains why a resource does not run.
 
-    Causes in `reported` are skipped in `view.not_running`. Return None if no cause is left or the cause lies with other
-    resources.
+    Those of `placement.not_running` that are in `reported_causes` are skipped. Return None if no cause is left or the
+    cause lies with other resources.
     """
     candidates = [cause for cause in view.not_running if cause.kind != NO_NODE and cause not in reported]
     candidates += view.blocked
@@ -176,8 +177,8 @@ def _relevance_key(node: NodeRating) -> tuple[bool, bool]:
 
 
 def _recorded_reasons(ws: WorkingSet, rsc: Resource) -> list[Reason]:
-    """Return the reasons behind the resource's own scores. A colocation counts with the change that it caused, not its
-    configured score.
+    """Return the reasons behind the resource's own scores. For a colocation, the reason holds the actual change of the
+    score, not the constraint's configured score.
     """
     reasons = [reason for reason in rsc.reasons if reason.cause is not Cause.COLOCATION]
     for ancestor in list(stopped.self_and_ancestors(rsc))[1:]:  # a failure of one instance applies to its whole clone

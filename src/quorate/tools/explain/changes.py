@@ -1,5 +1,4 @@
-"""Edits that `trials` applies to a copy of the CIB, so that `quorate explain` can ask the scheduler what each would
-lead to.
+"""Edits to a copy of the CIB, with which `quorate explain` asks the scheduler what a change would lead to (`trials`).
 
 Some functions edit the CIB `root` directly. Those named `..._edit` return a function that does so. `ws` is the
 scheduler's working set (the unpacked CIB).

@@ -77,7 +77,8 @@ def format_explanation(
 ) -> str:
     """Return the complete output for one resource. Raises CommandFailed(NOSUCH) for an unknown resource or node.
 
-    If the cluster reports that its scheduler fails, it is not run here, because it would fail too.
+    If the cluster reports that its scheduler fails, the scheduler is not run here either, because it would fail in the
+    same way.
     """
     if any(wait.code == "scheduler" for wait in waiting):
         if as_json:

@@ -111,9 +111,9 @@ def failure_group(rsc: Resource) -> Sequence[Resource]:
 
 
 def newest_failures(parts: Iterable[Resource], node: int | None) -> list[ExplainedCause]:
-    """Return the latest failure of `parts` on `node` that is still in the history, as a list of at most one cause.
+    """Return the latest failure of `resources` on a node that is still in the history, as a list of at most one cause.
 
-    If `node` is None, take the latest failure on any node, and say that it counts for all nodes.
+    If `node_index` is None, take the latest failure on any node, and say that it counts for all nodes.
     """
     failures = [
         (failed_operation, part)

@@ -1,6 +1,6 @@
 """`quorate explain` without a resource name: the state of all resources, problems first.
 
-For a running cluster, the output begins with the most important points about the cluster as a whole (each a `Point`
+For a running cluster, the output begins with the most important statements about the cluster as a whole (each a `Point`
 from `core.doctor.summary`). Then each resource gets one line, with the cause if it does not run.
 """
 
@@ -31,7 +31,7 @@ _STATE_ORDER: tuple[State, ...] = (
     "stopped",
     "unknown",
     "blocked",
-    "partly",
+    "partly",  # it runs, but not everywhere
     "stopping",
     "starting",
     "running",
@@ -51,7 +51,7 @@ class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def format_overview(root: etree._Element, now: int, reply: StatusReply | None, as_json: bool) -> str:
-    """Return the complete output. `reply` is None if the CIB comes from a file."""
+    """Return the complete output. `status` is None if the CIB comes from a file."""
     points = verdict(Cib(root), now, reply) if reply is not None else ()
     lines = [] if _is_hidden(points) else list(overview_lines(schedule(root, now, record_causes=True)))
     left_running_notes = [

@@ -1,6 +1,6 @@
 """Finds out why a resource does not run, what its start waits for, and what keeps the cluster from acting on it.
 
-`causes` calls these functions to fill in an `Explanation` (`view`) for `quorate explain`. Each result is an
+The module `causes` calls these functions to fill in an `Explanation` for `quorate explain`. Each result is an
 `ExplainedCause`, which describes one cause. `ws` is the scheduler's working set (the unpacked CIB).
 """
 
@@ -22,7 +22,8 @@ from quorate.model.words import in_words
 from . import explanation
 from .explanation import FAILURE, ExplainedCause, Explanation, fencing_cause, kind_of
 
-# the subject of the scheduler's reason -> the setting that is shown for it
+# For a resource that a failure keeps stopped: the setting to show to the user, by the subject of the scheduler's
+# reason.
 _STOPPED_BY_FAILURE = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
 
 
@@ -282,6 +283,8 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
 def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what keeps the cluster from acting on a resource, and whether it is active on several nodes."""
     # a node that left the cluster while running the resource, or was lost and may return with it
+    # a node that left the cluster while running the resource, or was lost and may return with the resource still
+    # running
     departed_node = holding_node(ws, rsc)
     if rsc.blocked and departed_node is not None:
         yield ExplainedCause(

@@ -1,7 +1,7 @@
 """Formats the result of `quorate explain` as sentences.
 
-Each sentence is built from one cause (`ExplainedCause`) or one `Trial`, a change that was tried on a copy of the CIB. A
-`view` is the `Explanation` of one primitive. This module adds no information of its own.
+Each sentence is built from one cause (`ExplainedCause`) or one `Trial`, a change that was tried on a copy of the CIB.
+This module adds no information of its own.
 
 `say` builds a localized message from its key in `model/words/english/why.py`, and `in_words` turns a message into text.
 The placeholder `points` is a formatted score.
@@ -124,6 +124,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
             return say("why.health", node=node, value=value, subject=subject, points=score_text)
         case "location":
             return say("why.location", subject=subject, points=score_text)
+        # the colocation is implied by the configuration, and is not an explicit constraint
         case "colocation" if detail_text == "implied":
             return say("why.together", resource=resource, points=score_text)
         case "colocation":
@@ -252,6 +253,7 @@ def change_message(trial: Trial) -> Sentence:
             return say("why.if-device")
         case "meta" | "option":
             return say("why.if-set", subject=subject)
+        # the failure will recur unless its cause is fixed first
         case "cleaned-up" if trial.cause is not None:
             return say("why.if-mended", subject=subject, node=node, cause=cause_message(trial.cause))
         case "cleaned-up":
@@ -266,7 +268,7 @@ def change_message(trial: Trial) -> Sentence:
             return say("why.if-preferred", resource=trial.resource, node=node, score=trial.score)
         case "quorum":
             return say("why.if-quorum")
-        case "time":
+        case "time":  # the passing of time alone would change the placement
             seconds = int(subject)
             return (
                 say("why.by-itself", seconds=seconds)

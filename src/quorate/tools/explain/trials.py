@@ -2,7 +2,7 @@
 running the scheduler again.
 
 One such run is a trial. Nothing is guessed: a change is reported only if the scheduler decides differently with it.
-`ws` is the scheduler's working set (the unpacked CIB), and a `view` is the `Explanation` of one primitive.
+`ws` is the scheduler's working set (the unpacked CIB).
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ WORK_MAX = 250_000  # nodes x resources x trials; about ten seconds
 COMBINED_CHANGES_MAX = 6  # the most changes that are tried in combination
 RECHECKS_MAX = 3  # the most future recheck times at which the outcome is tested
 CLEANUP_KIND = "cleaned-up"
-_PLACEMENT_REQUESTS = ("preference", "standby")  # tried last, because they remove no cause
+# changes that steer the placement without removing a cause; tried last
+_PLACEMENT_REQUESTS = ("preference", "standby")
 FAILURE_KINDS = ("fail-count", "failure", "blocked", "on-fail")  # causes that a cleanup removes
 CLI_CONSTRAINT_PREFIXES = (
     "cli-ban-",
@@ -121,7 +122,7 @@ def find_moves(
     has_found_fix = False
     is_lost = any(
         active_node.unclean for part in primitives(rsc) for active_node in part.running_on
-    )  # neither waiting nor a placement request can replace the fencing
+    )  # that node must be fenced first, so neither waiting nor steering the placement would help
     if not is_lost and (time_trial := _try_waiting(ws, rsc, now, current)) is not None:
         trials.append(time_trial)
     for change in _candidate_changes(plan, rsc, views):
@@ -282,8 +283,8 @@ def _changes_for_cause(
     stopped on purpose, starting that resource comes before removing the constraint. If that resource has only failed,
     the constraint is left alone.
 
-    Deleting what protects data is never suggested. Nothing is offered for DRBD's ban, and for a ticket only the way to
-    grant it.
+    No change deletes a safeguard for data. So nothing is offered for DRBD's ban of a node. For a ticket constraint, the
+    only change is to grant the ticket.
     """
     kind, subject, other_id = cause.kind, cause.subject, cause.resource
     stopped_resource = None

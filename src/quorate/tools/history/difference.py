@@ -59,8 +59,8 @@ _Sections = list[tuple[Element, list[tuple[bytes, Element]]]]
 
 
 def _without_equal_elements(old: Element, new: Element) -> tuple[Element, Element]:
-    """Return copies of both configurations without the elements that are equal in both. Usually a few of thousands
-    remain.
+    """Return copies of both configurations without the elements that are equal in both. Usually only a few elements
+    remain, out of thousands.
     """
     before, after = _sections(old), _sections(new)
     return _prune(before, after), _prune(after, before)
@@ -74,7 +74,7 @@ def _sections(configuration: Element) -> _Sections:
 
 
 def _prune(sections: _Sections, other: _Sections) -> Element:
-    """Build a configuration from the elements of `sections` that are not in `other`."""
+    """Build a configuration from the elements of `sections` that are not in `other_sections`."""
     equal = {text for _, children in other for text, _ in children}
     configuration = etree.Element("configuration")
     for section, children in sections:
@@ -106,8 +106,8 @@ def _diff_object(before: ConfigObject | None, after: ConfigObject | None, render
 
 
 def _lines(config_object: ConfigObject | None, rendering: RenderOptions) -> list[str]:
-    """Return the lines of an object without continuation backslashes, which would make the line before a new one differ
-    too.
+    """Return the lines of an object without continuation backslashes. With them, appending a line would make the
+    previous line differ too.
     """
     return [
         line.rstrip(" \\")

@@ -56,7 +56,8 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     """One configuration in the history."""
 
     at: int  # Unix time in seconds; 0 if it is unknown.
-    number: str = ""  # The epoch, with ~ appended if a later entry has the same; "" if it is unknown.
+    # The epoch. If a later entry has the same epoch, ~ is appended. "" if the epoch is unknown.
+    number: str = ""
     position: Position | None = None  # Its position in the replicated log.
     node: str = ""
     user: str = ""
@@ -312,8 +313,8 @@ def _assign_numbers(history_entries: list[HistoryEntry]) -> None:
         entry.number = number
 
 
-# Forks: configurations that this node had and the cluster did not adopt. A note beside a fork records the lost changes.
-# Viewing the fork marks the note as seen.
+# Forks: configurations that this node had and the cluster did not adopt. A note file beside each fork records the
+# changes that were lost. Viewing the fork marks the note as seen.
 
 
 class StoredFork(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,8 +1,8 @@
 """Builds the change that restores an earlier configuration, and previews what the cluster would do with it.
 
 `quorate history restore` uses this. The set of nodes does not change: only the attributes of nodes are restored. The
-change is tried on a copy of the CIB first, so the preview also keeps whatever the cluster protects from accidental
-removal (`core/replication/guard`).
+cluster protects some elements from accidental removal (`core/replication/guard`). The change is tried on a copy of the
+CIB first, so the preview reflects that protection.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ Element = etree._Element
 
 
 class Restoration(msgspec.Struct, frozen=True, kw_only=True):
-    """A change that would restore a configuration."""
+    """A change of the configuration that has been tried on a copy of the CIB, and can be sent to the cluster."""
 
     patch: bytes  # Valid for the current version only: any change in between invalidates it.
     diff_lines: list[str]  # The difference, for the user.
@@ -88,7 +88,7 @@ def merge_fork(current_cib: Cib, base: Cib, fork: Cib) -> Cib:
 def stage_change(
     current_cib: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)"
 ) -> Restoration | None:
-    """Prepare the change from `current_cib` to `target`, or return None if nothing would change.
+    """Prepare the change from `current_cib` to `target_cib`, or return None if nothing would change.
 
     Raises CommandFailed, with `remedy`, if the cluster would refuse it.
     """

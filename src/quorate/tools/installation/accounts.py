@@ -49,6 +49,7 @@ ACCOUNTS = (
     Account(GROUP, Path("/etc/group"), ("groupadd", "--system", GROUP)),
     _system_user(ADMINISTRATOR, "/var/lib/pacemaker", "--gid", GROUP),
     _system_user(CONSOLE, "/nonexistent", "--user-group"),
+    # the user of the process that receives answers to alerts
     _system_user(ANSWERS, "/nonexistent", "--user-group"),
     _system_user(ETCD, "/nonexistent", "--user-group"),
 )

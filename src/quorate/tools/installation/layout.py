@@ -1,8 +1,9 @@
 """Defines where the files of an installation go on the machine, for `quorate setup` and the Debian package.
 
-These are the links for commands, manual pages, completions and agents, and the systemd units. In all functions, `root`
-is the machine's root directory or a directory with a machine image, and `prefix` is the prefix of the installation on
-that machine (a virtual environment, /usr/local, or the package's /usr/lib/quorate).
+An installation needs systemd units, and symbolic links for its commands, manual pages, completions and agents.
+
+In all functions, `root` is the machine's root directory or a directory with a machine image. `prefix` is the prefix of
+the installation on that machine (a virtual environment, /usr/local, or the package's /usr/lib/quorate).
 """
 
 from __future__ import annotations

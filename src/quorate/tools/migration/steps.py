@@ -1,19 +1,14 @@
 """The steps of `quorate import`, which migrates a running Pacemaker cluster to quorate. Each step can be undone.
 
 1. Write each node's files (`write_settings`, `write_state`).
-2. `hold`: put Pacemaker into maintenance mode.
-3. `switch`: on each node, stop the old cluster stack and start quorate.
-4. `manage`: end maintenance mode, so that quorate manages the services where it finds them running.
+2. quorate import hold: put Pacemaker into maintenance mode.
+3. quorate import switch: on each node, stop the old cluster stack and start quorate.
+4. quorate import manage: end maintenance mode, so that quorate manages the services where they are running.
 
 Services are never stopped. A step that would stop a service is refused.
 
-Terms:
-- manager: quorate's cluster daemon on a node.
-- settings: the contents of quorate.toml. The parameter `target` is the path of that file.
-- engine: the membership layer, which is either quorate's own or Corosync.
-- generation: a numbered snapshot of the CIB in the state directory, stored as `cib/cib-N.xml`.
-- promise: the highest epoch (a number that grows with each membership change) that the manager has accepted. It is
-  stored in the file `cib/promise` and in each generation. An import writes 0.
+The settings are the contents of quorate.toml, and the manager is quorate's cluster daemon on a node. The manager stores
+the CIB as numbered snapshots, called generations, in `cib/cib-N.xml` in the state directory.
 """
 
 from __future__ import annotations
@@ -179,13 +174,17 @@ def _set_aside(state_dir: Path) -> None:
 
 
 def _is_untouched(directory: Path) -> bool:
-    """Return whether a directory holds no stored state, except perhaps what an import wrote."""
+    """Return whether a directory holds no stored state, except perhaps what an import wrote.
+
+    A manager stores the highest membership epoch that it has accepted in the file "promise", and in the field
+    `promised` of each generation. An import writes 0 there.
+    """
     names = [path.name for path in directory.iterdir()] if directory.exists() else []
     state_files = [
         name for name in names if GENERATION_NAME.fullmatch(name) or JOURNAL_NAME.fullmatch(name) or name == "promise"
     ]
     if state_files != ["cib-1.xml"]:
-        # `promised` is still 0, as the import wrote it, unless a manager has written this generation
+        # any state file other than the imported generation means that a manager has run here
         return not state_files
     generation = decode_generation(1, (directory / "cib-1.xml").read_bytes())
     return generation is not None and generation.position == INITIAL_POSITION and generation.promised == 0

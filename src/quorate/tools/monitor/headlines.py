@@ -1,15 +1,14 @@
 """Builds the warning lines at the top of the cluster status: what is down, and what the loss of one more node would
 take down.
 
-Terms:
-- point: one summary finding of the health check. `verdict` (in `quorate.core.doctor.summary`) returns all points.
-- rank: the group of a point. `DOWN` is a current outage, `NEXT` is an outage that the next node failure would cause,
-  and `REST` is everything else.
-- headline: the line that is printed for a point.
-- banner: a warning from the manager (the node's cluster daemon). The banners arrive in its `StatusReply`, and include
-  what the manager is waiting for.
+The lines have two sources:
 
-A point gets no headline if a banner covers it in more detail.
+- Banners are the warnings of the manager (the node's cluster daemon), including what it is waiting for. They arrive in
+  its `StatusReply`.
+- Headlines show the findings of the health check, which `verdict` returns as `Point` objects. Each has a rank: `DOWN`
+  for a current outage, `NEXT` for one that the next node failure would cause, and `REST` for anything else.
+
+A finding gets no headline if a banner covers it in more detail.
 """
 
 from __future__ import annotations
@@ -28,20 +27,20 @@ if TYPE_CHECKING:
 
 # The codes of the points that the manager's own warnings already cover.
 _COVERED_BY_MANAGER = (
-    "arbiter",
-    "at-work",
+    "arbiter",  # the quorum tie-breaker
+    "at-work",  # services are being started, stopped or the like
     "being-fenced",
-    "down-asked",
-    "down-fencing",
-    "down-unseen",
+    "down-asked",  # services of a lost node wait for the operator's decision
+    "down-fencing",  # services of a lost node wait for its fencing
+    "down-unseen",  # it is unknown whether services still run on a lost node
     "lost",
     "no-quorum",
     "not-joined",
-    "question",
+    "question",  # a question to the operator is unanswered
     "quorum-ignored",
-    "stands-still",
-    "update",
-    "warned",
+    "stands-still",  # the cluster starts, moves and recovers nothing
+    "update",  # a rolling update
+    "warned",  # all services run, but there are warnings
 )
 
 
@@ -98,8 +97,8 @@ def format_points(points: Iterable[Point], now: int, *, outages_only: bool = Fal
 
     points = tuple(points)
     lines, ranks = [], (Rank.DOWN,) if outages_only else tuple(Rank)
-    # The point "down-unseen" is normally covered by a banner. Without quorum it is not, because the manager then does
-    # not report what ran on lost nodes.
+    # A banner normally reports the services that ran on a lost node ("down-unseen"). Without quorum the manager does
+    # not report them, so they need a headline.
     lacks_quorum = any(point.code == "no-quorum" for point in points)
     for point in points:
         # The manager's banner says only that the arbiter (the quorum tie-breaker) does not answer. The point is

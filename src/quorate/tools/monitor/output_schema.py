@@ -18,8 +18,8 @@ FENCING_VERSION = 42  # `fencing-enabled` and `fencing-timeout-ms`, next to the 
 
 
 def has_feature(feature: int, *, by_default: bool = False) -> bool:
-    """Return whether the installed schemas have a feature. If none is installed, nothing is validated, and `by_default`
-    is returned.
+    """Return whether the newest installed schema has at least this version. If none is installed, nothing is validated,
+    and `by_default` is returned.
     """
     try:
         newest_version = _newest_version(SCHEMA_DIRECTORY, os.stat(SCHEMA_DIRECTORY).st_mtime_ns)

@@ -40,7 +40,7 @@ NameFilter = frozenset[str] | None  # None means no filter
 
 
 class ResourceListWriter:
-    """Writes resources into `lines`.
+    """Writes the resource list of a status as text.
 
     `only_nodes` and `only_resources` are the names to show, or None for all. `with_nodes` says whether to show where a
     primitive runs (crm_resource --list does not).
@@ -225,8 +225,10 @@ class ResourceListWriter:
             self._write_node_list(reason, by_reason[reason])
 
     def _may_be_listed(self, rsc: Resource, node: Node) -> bool:
-        """Return whether the clone may run on the node or, while that is unknown (in an asymmetric cluster), was probed
-        there.
+        """Return whether the clone is allowed to run on the node.
+
+        In an asymmetric cluster the allowed nodes may not be known. The nodes on which the clone was probed are then
+        used instead.
         """
         return node.index in (rsc.allowed or rsc.known_on)
 

@@ -113,7 +113,7 @@ class ResourceHistory(msgspec.Struct, frozen=True, kw_only=True):
 
     id: str
     resource: Resource | None
-    threshold: int  # the migration-threshold
+    threshold: int
     fail_count: int
     last_failure: int
     operations: tuple[HistoryOperation, ...]  # if empty, only the fail count is shown

@@ -1,14 +1,13 @@
-"""Work out from an unpacked CIB where each storage set runs and which of its parts are up. The functions are pure.
+"""Works out from an unpacked CIB where each storage set runs and which of its parts are up. The functions are pure.
 
-Terms:
-- storage set: a RAID set with its volumes. It runs on one controller at a time, normally its "home" node.
-- controller: a cluster node (not a remote or guest node).
-- volume export: the promotable resource through which clients reach a volume. `volume.front` is its ID.
-- path: a controller that runs an instance of a volume export. The promoted instance is the direct path.
-- share: an NFS share, the other way in which clients reach a volume.
-- lost: offline and not fenced yet.
+A storage set is a RAID set with its volumes. It runs on one storage controller (a cluster node) at a time, normally its
+home node.
 
-A state that cannot be known because a node is lost is never reported as stopped.
+Clients reach a volume through an NFS share or through its export, a promotable resource whose ID is `volume.front`.
+Each controller that runs an instance of the export is a path to the volume, and the promoted instance is the direct
+path.
+
+A node is lost if it is offline and not fenced yet. What may still run on a lost node is never reported as stopped.
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
-"""Dispatch the Pacemaker-compatible commands by name. `execute(call)` runs one and turns its errors into an exit code.
+"""Dispatches the Pacemaker-compatible commands by name. `execute` runs one and turns its errors into an exit code.
 
-A command is a module in this package that has `main(call) -> int` and is listed in `invocation.COMMANDS`. `call` is an
-`Invocation`: the command's name, arguments, environment and streams. Modules are imported on first use;
-`tools/preloaded` imports the most frequently used ones in advance. The crm shell and the reports also run commands.
-They are in a lower layer than this package, so `execute` is passed to them.
+A command is a module in this package with a function `main(call) -> int`, where `call` is an `Invocation`. Its name is
+listed in `COMMANDS`. Modules are imported on first use; `tools/preloaded` imports the most frequently used ones in
+advance.
+
+The crm shell and the reports also run commands. They are in a lower layer and cannot import this package, so `execute`
+is passed to them.
 
 The tool server is the resident process that runs commands for clients. It uses the predicates in this module to decide
 where a call has to run.
@@ -92,8 +94,10 @@ def needs_caller_process(name: str, args: list[str], stdout_tty: bool) -> bool:
         may_prompt = stdout_tty and "standby" in args
         return may_prompt or bool(command_module(name).needs_caller(args))
     if name == "crm_standby":
+        # at a terminal, it may ask for confirmation
         return stdout_tty and _has_any_option(args, ("update", "attr-value"), "v")
-    if name == "crm_simulate":  # everything except a query of the live cluster uses the caller's files
+    # everything except a query of the live cluster (the CPU-heavy case) uses the caller's files
+    if name == "crm_simulate":
         return not is_cpu_heavy(name, args)
     if WATCH_OPTIONS.get(name) and _has_any_option(args, (), WATCH_OPTIONS[name]):
         return True

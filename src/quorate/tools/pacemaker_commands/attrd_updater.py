@@ -89,7 +89,8 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         if action == "refresh" or action == "update-delay":
             if not backend.live:
                 raise CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")
-            # nothing to flush, since values live only in the replicated log; just require a cluster
+            # Values live only in the cluster's replicated log, so there is nothing to flush to the CIB. Only check that
+            # the cluster answers.
             backend.status(cib=False)
             return 0
         if not name and action != "delete":

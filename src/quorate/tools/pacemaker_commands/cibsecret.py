@@ -1,7 +1,7 @@
 """cibsecret: keep the values of sensitive resource parameters out of the CIB.
 
-The CIB holds the placeholder `lrm://`. The real values are stored on each node in a file that only root can read
-(`model/secrets`), and are distributed over the cluster's own channel.
+The CIB holds the placeholder `lrm://` (the constant `MARK`). The real values are stored on each node in a file that
+only root can read (`model/secrets`), and are distributed over the cluster's own channel.
 
 The order of the steps ensures that no value is lost. A value reaches every online node before the CIB marks it as a
 secret, and it is deleted from the nodes only after the CIB holds the plain value again.
@@ -137,7 +137,6 @@ class _SecretParameter:
         return _replicate(self.call, [secret])
 
     def set(self, value: str) -> int:
-        # `MARK` is the placeholder `lrm://`
         cib_value = self._cib_value() if self.backend is not None else MARK
         if cib_value not in (None, MARK, value):
             raise CommandFailed(
@@ -203,7 +202,11 @@ def _send_request(
 
 
 def _local_node_name(call: Invocation) -> str:
-    """Return the local node's name. A request to no nodes is enough, because the reply names the sender."""
+    """Return the local node's name.
+
+    Every reply names the node that handled the request, so it is enough to send a request with an empty list of
+    recipients.
+    """
     return _send_request(call, peer_requests.AllSecrets(), ()).node
 
 

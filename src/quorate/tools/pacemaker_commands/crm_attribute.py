@@ -132,8 +132,8 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
 def _warn_about_option(call: Invocation, backend: Backend, name: str, value: str, set_id: str | None) -> None:
     """Warn about a suspicious name or value of a cluster option.
 
-    As with Pacemaker, a script may set any value; the warning says immediately how it will be interpreted. Unknown
-    names in other property sets are not checked, because other programs keep their own sets.
+    As with Pacemaker, a script may set any value, so the warning only says how it will be interpreted. An unknown name
+    is checked only in the default property set, because other programs keep their own names in other sets.
     """
     from quorate.model.cib.nvpairs import BOOTSTRAP_SET_ID
 

@@ -318,9 +318,9 @@ def _show_once(call: Invocation, parsed: ParsedArgs, output_format: str, display
 
 
 def _report_unreachable(call: Invocation, output_format: str, failure: CommandFailed) -> int:
-    """Report that the cluster cannot be reached.
+    """Report a failure, usually that the cluster cannot be reached, and return its exit code.
 
-    The xml format still gets a result document, and the simple format the status line that monitoring systems expect.
+    The xml format still gets a result document. The simple format gets the status line that monitoring systems expect.
     """
     if output_format == "xml":
         root = new_result(call)

@@ -52,7 +52,8 @@ def assemble_report(
 ) -> Files:
     """Return the files of the whole report, as a mapping from name to content.
 
-    `problems` maps each node that sent nothing to the reason.
+    `problems` maps each node that sent nothing to the reason. A node's "recording", which report.txt mentions, is its
+    record of events for `quorate replay`.
     """
     files: Files = {
         f"{node}/{name}": data for node, node_files in files_by_node.items() for name, data in node_files.items()
@@ -74,7 +75,6 @@ def assemble_report(
         "              and its recording: `quorate replay REPORT --at TIME` shows what it knew at a moment\n\n"
         f"{format_masked_summary(files_by_node)}\nValues whose names suggest a password, a pass phrase, a key or a "
         "token are replaced by ******. "
-        # the recording is the node's record of events, which `quorate replay` reads
         "Still, review the report before you send it.\n"
     ).encode()
     return files

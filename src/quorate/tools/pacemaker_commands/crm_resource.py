@@ -237,8 +237,8 @@ def _restart(context: OperationContext) -> int:
         return _restart_on_node(context, ws, rsc.top, context.node)
     name = rsc.id if rsc.parent is None or not rsc.history_id else rsc.history_id
     changes = parameters.set_meta_temporarily(context.backend, name, "target-role", "Stopped")
-    # The role was already Stopped, perhaps because another restart is in progress. Restoring that value after the other
-    # restart has ended would leave the resource stopped.
+    # No change means that the role was already Stopped, perhaps because another restart is in progress. If this command
+    # restored "Stopped" after that restart had finished, the resource would stay stopped.
     if not changes:
         message = f"{name} is being stopped by somebody else (target-role=Stopped); nothing was changed, try again when that is done"
         raise CommandFailed(Exit.UNSAFE, message)

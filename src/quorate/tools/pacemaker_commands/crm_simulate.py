@@ -297,7 +297,7 @@ def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -
 
 
 def _print_status(simulation: _Simulation, ws: WorkingSet, title: str) -> None:
-    # imported late: with --quiet it would take a fifth of the run time
+    # imported late: a --quiet run does not need it, and the import would take a fifth of that run's time
     from ..simulate import status as simulate_status
 
     is_current = title.startswith("Current")

@@ -27,7 +27,9 @@ from .output import Output, with_output
 _RUNTIME_CODES = frozenset(
     ("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state")
 )
-_NOTICE_CODES = frozenset(("constraint-node",))  # only a notice, because the node may join later
+# "constraint-node": a location constraint names an unknown node. That is only a notice, because the node may join
+# later.
+_NOTICE_CODES = frozenset(("constraint-node",))
 _DATA_GROUP, _ADDITIONAL_GROUP = "Data sources", "Additional options"
 TABLE = OptionTable(
     "crm_verify",

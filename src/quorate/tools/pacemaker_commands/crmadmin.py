@@ -127,7 +127,7 @@ def _print_controller_state(parsed: ParsedArgs, output: Output, backend: Backend
 def _remote_dc_state(backend: Backend) -> str:
     """Return the controller state of a DC on another node.
 
-    Only whether it is idle can be learned from here. That is the state that cluster shells wait for.
+    This node can only find out whether the DC is idle. That is enough for cluster shells, which wait for S_IDLE.
     """
     try:
         resources.wait(backend, IDLE_PROBE_MS)
@@ -139,7 +139,7 @@ def _remote_dc_state(backend: Backend) -> str:
 
 
 def _print_daemon_status(call: Invocation, output: Output, backend: Backend) -> int:
-    backend.status(cib=False)
+    backend.status(cib=False)  # only checks that the cluster answers
     timestamp = format_iso_time(call.wall_clock())
     if output.is_xml:
         output.add_element("pacemakerd", sys_from="pacemakerd", state="running", last_updated=timestamp)

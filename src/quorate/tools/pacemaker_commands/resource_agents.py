@@ -103,7 +103,7 @@ def validate_agent(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
 def run_for_resource(
     call: Invocation, parsed: ParsedArgs, output: Output, ws: WorkingSet, kind: str, level: str, node: str
 ) -> int:
-    """Run an agent action by hand for a configured resource (--force-* and --validate). `level` is the check level."""
+    """Run an agent action by hand for a configured resource (--force-* and --validate)."""
     rsc = resources.require(ws, parsed.get_text("resource"))
     agent_call = agent_actions.build_agent_call(ws, rsc, kind, parse_overrides(parsed.positionals), node)
     if (

@@ -213,9 +213,9 @@ def clear(context: OperationContext) -> int:
 
 
 # Clearing failures (crm_resource --cleanup). As in Pacemaker, a resource that is still failing loses its whole history
-# on that node. Otherwise a recurring monitor that keeps failing would be recorded again immediately, with all its
-# consequences: a resource with `on-fail=block` would be blocked again. With its history gone, the resource is probed,
-# and the cluster decides from its actual state.
+# on that node. It is then probed again, and the cluster decides from its actual state. If only its failures were
+# cleared, the failing recurring monitor would be recorded again at once, with all its consequences: a resource with
+# `on-fail=block` would be blocked again.
 
 
 def clear_all_history(

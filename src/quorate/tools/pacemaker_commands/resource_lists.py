@@ -371,8 +371,8 @@ def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
     selected_resources = [resources.require(ws, name)] if name else list(ws.resources)
-    # The resources that the scheduler refuses to start because two nodes with neither fencing nor an arbiter (a quorum
-    # tie-breaker) would both run them. `ws.undefended` is set for such a cluster.
+    # Two nodes with neither fencing nor an arbiter (a quorum tie-breaker) could both run a resource after losing
+    # contact, so the scheduler refuses to start it. `ws.undefended` is set for such a cluster.
     refused_ids = refused_resources(ws.cib, int(ws.now)) if ws.undefended else ()
     parent = output.add_element("reason") if output.is_xml else None
     container = etree.SubElement(parent, "resources") if parent is not None and not name else parent

@@ -1,12 +1,10 @@
-"""Generate the tables in docs/access.md from the authorization table: who may send which request on which socket, and
+"""Generates the tables in docs/access.md from the authorization table: who may send which request on which socket, and
 the limits.
 
 `make docs` writes each table between its two marker comments. A test checks that the tables are up to date.
 
-Terms:
-- listener: one socket on which quorate listens. `MANAGER` is the socket of the node's cluster daemon.
-- restricted member: a member of the group haclient while ACLs are on. The column titles call ACLs "lists".
-- share: how far a restricted member may use a request.
+A listener is a socket on which quorate listens; `MANAGER` is that of the node's cluster daemon. The role `RESTRICTED`
+is a member of the group haclient while ACLs are on, and a rule's `share` says how far that role may use the request.
 """
 
 from __future__ import annotations
@@ -22,7 +20,7 @@ from quorate.model.messages.permissions import REQUEST_RIGHTS, format_grants
 _COLUMN_TITLES = (
     "Request",
     "root, hacluster",
-    "member of haclient, lists off",
+    "member of haclient, lists off",  # that is, with ACLs off
     "reader",
     "limited operator",
     "other user",

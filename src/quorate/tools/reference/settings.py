@@ -302,7 +302,7 @@ def _format_row(option: SettingsKey) -> str:
 def _format_arbiter_row(kind: str, option: KindOption) -> str:
     """Return the table row for one option of a kind of arbiter (a third party that helps to decide quorum).
 
-    The kind's `Nature` says what power it has: it votes, vetoes, or postpones the actions against a lost node.
+    The row also says what this kind of arbiter can do: vote, veto, or postpone the actions against a lost node.
     """
     effect = {Nature.VOTE: "votes", Nature.VETO: "objects", Nature.POSTPONE: "postpones"}[NATURES[kind]]
     value = ", ".join(f"`{choice}`" for choice in option.values) or option.form.value

@@ -91,8 +91,8 @@ class PlaceholderMasker(SecretMasker):
         """Mask the secrets in one element.
 
         The nvpair named `SETTINGS_SET_ID` holds the cluster-wide settings as JSON. Nodes compare these settings with
-        each other, so only the commands and URLs of the arbiters (quorum tie-breakers) are masked there. Those may
-        contain a password.
+        each other, so as little as possible is changed there. Only the commands and URLs of the arbiters (quorum
+        tie-breakers) are masked, because they may contain a password.
 
         In a CIB patch, the name of a changed nvpair is not in the `change-attr` element but in the `change-result` next
         to it.
@@ -136,7 +136,6 @@ def masked_recordings(
     A recording that cannot be included is replaced by a note that says why.
     """
     bytes_left, events_left = RECORDINGS_BYTES_MAX, EVENTS_MAX
-    # `opening` is the recording's header, which holds its start time and its checkpoint
     for path, data, opening in _recordings_in_period(state_dir / DIRECTORY, since, until):
         name = f"{DIRECTORY}/{path.name}"
         if events_left <= 0:

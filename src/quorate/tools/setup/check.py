@@ -3,11 +3,10 @@
 It covers file permissions, accounts, the key, heartbeat links, directories, the watchdog, arbiters (third parties that
 help to decide quorum) and the web console.
 
-Each check yields a `MachineProblem` with these fields:
+Each check yields `MachineProblem` objects with these fields:
 - `fatal`: the node cannot run.
 - `place`: where the problem is.
-- `said`: the problem and its remedy, as a localizable message (`Said`). `say(code, ...)` builds such a message from the
-  message catalog.
+- `said`: the problem and its remedy, as a localizable message. `say(code, ...)` builds one from the message catalog.
 - `lines`: the commands that fix the problem.
 - `is_refused`: this user was not permitted to make the check.
 - `code`: the problem's code in `quorate doctor`.
@@ -231,6 +230,7 @@ def examine_address(location: str, address: str, port: int, is_own: IsOwnPort) -
 
 def _bind_error_message(error: OSError, address: str, port: int) -> Said:
     if error.errno == errno.EADDRNOTAVAIL:
+        # this machine does not have the address
         return with_remedy(say("machine.strange-address", address=address), say("machine.configure-address"))
     if error.errno == errno.EADDRINUSE:
         return with_remedy(say(PORT_IN_USE, address=address, port=port), say("machine.free-port"))
@@ -305,6 +305,7 @@ def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
             # root executes a program from the run directory: `keeper.py`, the wrapper that runs resource agent actions
             for path in _path_and_ancestors(Path(name).absolute()):
                 if writers := other_writers(path):
+                    # other users can write to the directory
                     problem = say("machine.state-open", path=str(path), who=writers)
                     yield MachineProblem(
                         fatal=False, place=location, said=problem, lines=_permission_fix_commands(path)
@@ -319,6 +320,7 @@ def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
         )
         yield MachineProblem(fatal=True, place=f"{settings.source}: log_file", said=problem)
     if os.path.realpath(settings.state_dir) == os.path.realpath(settings.run_dir):
+        # the remedy: use two different directories
         problem = with_remedy(say("machine.same-directory"), say("machine.part-directories"))
         yield MachineProblem(fatal=True, place=f"{settings.source}: run_dir", said=problem)
 
@@ -331,6 +333,7 @@ def _examine_self_fence(settings: Settings) -> Iterator[MachineProblem]:
         problem = with_remedy(say("machine.no-program", program=command[0]), say("machine.install-program"))
         yield MachineProblem(fatal=True, place=location, said=problem)
     elif program and (writers := other_writers(Path(program))):
+        # other users can change the program
         problem = with_remedy(say("machine.program-open", program=program, who=writers), say("machine.correct-rights"))
         yield MachineProblem(fatal=False, place=location, said=problem)
 
@@ -436,7 +439,7 @@ def examine_console(settings: Settings) -> Iterator[MachineProblem]:
 def _listen_problem(address: str, port: int, *, is_own: bool) -> Said:
     """Return why the console cannot listen on an address and port, or "" if it can.
 
-    With `is_own`, a port that is in use is not a problem, because this node's own console may hold it.
+    While this node's stack is running, a port that is in use is not a problem, because its own console may hold it.
     """
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

@@ -38,7 +38,6 @@ def examine() -> Iterator[MachineProblem]:
             f"mkdir -p {shlex.quote(str(Path(drop_in).parent))}",
             f"printf '[Network]\\nKeepConfiguration=static\\n' >{shlex.quote(drop_in)}",
         )
-        # `said` is the localizable message, and `lines` are the commands that fix the problem
         yield MachineProblem(fatal=False, place="systemd-networkd", said=message, lines=lines)
 
 

@@ -1,6 +1,6 @@
-"""Check resources against their agents' metadata: the agent itself, its parameters and its operations.
+"""Checks resources against their agents' metadata: the agent itself, its parameters and its operations.
 
-The module also defines `ConfigFinding`, the result type of all configuration checks in the shell (see `checks`). An
+The module also defines `ConfigFinding`, the result type of all configuration checks in the shell (see `checks`). A
 `ConfigObject` is one configuration object of the crm language, such as a primitive or a constraint.
 """
 
@@ -57,8 +57,8 @@ _ACTIONS_CHECKED = ("start", "stop")
 _OPERATION_TIMES = ("interval", "timeout", "start-delay", "on-fail")
 _STANDARD_ACTIONS = frozenset(
     {"reload", "reload-agent", "status", "validate-all", "meta-data"}
-    # An operation with one of these names gets only a warning if the agent lacks it, because pcs writes it if the agent
-    # once had it.
+    # If the agent lacks an operation with one of these names, that is a warning rather than an error. pcs writes such
+    # operations into the configuration, and they remain after a newer agent has dropped them.
 )
 _OPERATION_NAMES = frozenset({"monitor", "start", "stop", "promote", "demote", "notify", "migrate_to", "migrate_from"})
 

@@ -117,7 +117,7 @@ def check_configuration(
 
 
 def _attribute_to(findings: Iterable[ConfigFinding], id: str) -> Iterator[ConfigFinding]:
-    """Attribute to the object `id` each finding that does not name an object yet."""
+    """Set `source_id` on each finding that has none yet."""
     return (finding if finding.source_id else msgspec.structs.replace(finding, source_id=id) for finding in findings)
 
 
@@ -357,6 +357,7 @@ def _check_object(
         yield from check_against_agent(obj, objects_by_id, registry, default_op_timeout)
         yield from (warning_finding(f"{id}: {in_words(message)}") for id, message in unsupported.dlm_users(obj.element))
         if is_clustermon_with_agent(obj.element):
+            # the agent calls an external program, which is not supported
             yield warning_finding(f"{obj.id}: {in_words(say('migration.calls-program'))}")
     if obj.keyword == "bundle":
         yield from _check_control_port(obj.element)

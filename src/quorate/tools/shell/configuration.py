@@ -3,6 +3,8 @@
 Changes are made to a copy of the CIB. A command that fails leaves the copy unchanged (see `StagedCib.transaction`). A
 commit sends the difference as one patch. The cluster applies the patch atomically, and refuses it if the configuration
 has changed since it was read.
+
+Several methods return notes, which are messages that tell the user about side effects.
 """
 
 from __future__ import annotations
@@ -66,7 +68,7 @@ class StagingSession(Protocol):
     """The part of the shell session that the staged configuration uses."""
 
     call: Invocation
-    line: int
+    line: int  # in the input; 0 if there is no current line
 
     @property
     def options(self) -> ShellOptions: ...
@@ -299,7 +301,7 @@ class StagedCib:
         )
 
     def new_findings(self) -> list[ConfigFinding]:
-        """Return the findings, without the notes that already applied before the changes.
+        """Return the findings for the changed objects, except informational ones (notes) that predate the changes.
 
         A commit prints these. The `verify` command prints all findings, including the old notes.
         """
@@ -426,10 +428,13 @@ def apply_changes(original: Cib, changed_cib: Cib, current: Cib) -> Element:
 
 
 def _has_conflict(change: Element, finders: list[PathFinder]) -> bool:
-    """Return whether one change of a patch conflicts with a concurrent change.
+    """Return whether one change of a patch conflicts with another client's concurrent change.
 
-    A deleted element must still be as it was read, because it may be re-created elsewhere (as when a resource joins a
-    group). A modified element may also already have the desired attributes, as when the same script runs on all nodes.
+    A deletion conflicts if the element has changed in any way since it was read. The patch may re-create the element
+    elsewhere, as when a resource joins a group, and the other change would then be lost.
+
+    A modification conflicts if the element's attributes have changed, unless they already have the desired values. That
+    happens when the same script runs on all nodes.
 
     `finders` look up paths in the original, the desired and the current CIB, in that order.
     """

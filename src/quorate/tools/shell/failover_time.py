@@ -5,9 +5,10 @@ watchdog may reset a node before its services have stopped. With `clean-stop`, o
 time for a clean stop. A new cluster has `auto` even though no one set it.
 
 `erase` keeps the option. For a loaded file that does not mention the option, there are two cases:
+
 - The file was written by hand. The option is kept.
-- The file was saved from a cluster, so it is a backup of a cluster that allowed a clean stop. Restoring it must not
-  introduce watchdog resets, so the option is removed. Only `load update` keeps it, and prints a note.
+- The file was saved from a cluster. That cluster did not have the option, so it allowed a clean stop. Restoring the
+  file must not introduce watchdog resets, so the option is removed. Only `load update` keeps it, and prints a note.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Restores secrets that `show` masked when its output is loaded again, as with `show > FILE` and `load replace FILE`.
+"""Restore secrets that `show` masked when its output is loaded again, as with `show > FILE` and `load replace FILE`.
 
-A masked ("obscured") parameter keeps the value that it has in the configuration. If it has none there, the placeholder
-is taken literally, and `checks` warns about it. A URL with a masked secret gets the secret back only if the rest of the
-URL is unchanged. Otherwise it is refused.
+A masked parameter keeps the value that it has in the configuration. If it has none there, the placeholder is taken
+literally, and the configuration check warns about it. A URL with a masked secret gets the secret back only if the rest
+of the URL is unchanged. Otherwise it is refused.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ def obscured_pairs(element: Element) -> list[Element]:
 
 
 def restore_secrets(configuration: Element, original: Cib) -> None:
-    """Replace the obscured values and masked URLs in `configuration` with their values in `original`."""
+    """Replace the masked values and masked URLs in `configuration` with their values in `original`."""
     for pair in obscured_pairs(configuration):
         secret = next(
             (
@@ -91,8 +91,8 @@ def _restore_recipients(recipient: Element, original: Cib) -> None:
 def _original_candidates(pair: Element, original: Cib) -> Iterator[Element]:
     """Yield the elements of `original` that may hold the value of `pair`.
 
-    First comes the element with the same id, then all pairs in the owner's sets of the same kind. The second step is
-    needed because the ids of sets and pairs can change when a text does not spell them out.
+    First comes the element with the same id. But the ids of sets and pairs can change when a text does not spell them
+    out. So the pairs of the same resource or other owner follow, from all of its sets of the same kind.
     """
     if (counterpart := original.find_configured(pair.get("id") or "")) is not None:
         yield counterpart

@@ -58,7 +58,7 @@ class Session:
         self.call = call
         self._execute = execute
         self.options = options or Options()
-        self.line = 0  # The current input line number, for messages, or 0 if there is none.
+        self.line = 0  # for messages; 0 if there is no current input line
         self.has_pending_change = False  # A command made a change that the cluster still has to apply.
         self.should_quit = False
         # Asks the user a question. It is set only if there is a terminal.

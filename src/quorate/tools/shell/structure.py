@@ -197,7 +197,8 @@ def _is_pointless(constraint: Element) -> bool:
 def _simplify(constraint: Element) -> None:
     """Rewrite a colocation or order whose sets hold only two resources as a constraint without sets.
 
-    In a colocation set the later resource follows the earlier one, so the two are swapped.
+    Within one colocation set, the later resource is placed with the earlier one. The plain form lists the dependent
+    resource first, so the two are swapped.
     """
     attribute_names = {"rsc_colocation": ("rsc", "with-rsc", "role"), "rsc_order": ("first", "then", "action")}.get(
         str(constraint.tag)

@@ -17,7 +17,8 @@ from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import add_scores, format_score, parse_digits, parse_integer, parse_score
 
 FEATURE_SET = "3.20.0"
-# the UUID that simulated operation histories use, so that their entries sort together with ours
+# The UUID in the transition keys of simulated results. Other simulated operation histories use it too, so their entries
+# sort together with ours.
 UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
 
 

@@ -59,8 +59,9 @@ def parse_failure(text: str) -> FailedAction:
 
 
 def inject(items: Iterable[tuple[str, str]], root: etree._Element, now: int) -> list[InjectedEvent]:
-    """Apply all events among the options `items` to `root`, and return them. Raises CommandFailed for an unknown node
-    or resource.
+    """Apply the events among the command-line `options` to `root`, and return them.
+
+    Raises CommandFailed for an unknown node or resource.
     """
     events: list[InjectedEvent] = []
     for key, value in sorted(

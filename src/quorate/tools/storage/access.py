@@ -1,8 +1,10 @@
-"""Access control for the volumes of a storage set: the list of allowed clients, and the iSCSI (CHAP) password.
+"""`quorate storage clients` and `password`: the allowed clients and the iSCSI (CHAP) password of a storage set.
 
-A storage set is a RAID array with its volumes, served by one of two controllers (cluster nodes). This module implements
-`quorate storage clients` and `password`. Both settings can be changed while clients are connected. A volume's "front"
-is the `VolumeFront` resource that exports it by iSCSI.
+A storage set is a RAID array with its volumes, served by one of two controllers (cluster nodes). Both settings can be
+changed while clients are connected.
+
+A volume's "front" is the `VolumeFront` resource that exports it by iSCSI. A "share" is a volume that is exported by
+NFS.
 """
 
 from __future__ import annotations
@@ -191,7 +193,7 @@ def copy_password(call: Invocation, staged: StagedCib, source_export: str, targe
     source = staged.cib.find_id(source_export)
     if source is None or literal_parameters(source).get("password") != MARK:
         return
-    # a request to no nodes is enough to learn the local node's name
+    # This request goes to no node. It only serves to learn the local node's name.
     node = ask_peers(call.environ, peer_requests.AllSecrets(), ()).node
     answer = ask_peers(
         call.environ, peer_requests.ReadSecret(resource=source_export, parameter="password"), (node,)

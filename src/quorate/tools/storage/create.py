@@ -35,8 +35,8 @@ from . import layout
 from .arguments import SERIAL_BYTES, ExportProtocol, SetRequest, refusal_error
 from .devices import Devices
 
-# Validation of a new storage set. The first problem is reported, in one sentence. Whether the disks are usable (type,
-# size, reservations, contents) is decided by the resource agent: see `validate_with_agent`.
+# The checks of a new storage set follow. Only the first problem is reported, in one sentence. The resource agent
+# decides whether the disks are usable (type, size, reservations, contents): see `validate_with_agent`.
 
 
 # md starts writing back when a quarter of the journal is full, and md's cache of 256 stripes must fit in that quarter
@@ -314,8 +314,9 @@ def file_system_commands(name: str, volume: str, fstype: str) -> list[str]:
 def consistency_option(level: int, journal: str) -> str:
     """Return the mdadm option that lets md find stale parity after a crash.
 
-    With a journal or a partial parity log (PPL), a RAID 5 can start even if a disk is missing and clients were writing.
-    A bitmap alone is not enough for that. A mirror has no parity, so it gets a bitmap.
+    A RAID 5 gets a journal or a partial parity log (PPL). With either, it can start even if a disk is missing and
+    clients were writing at the crash. A bitmap alone is not enough for that. A mirror has no parity, so it gets a
+    bitmap.
     """
     if journal:
         return f"--write-journal={journal}"

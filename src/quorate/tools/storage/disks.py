@@ -90,7 +90,7 @@ def plan_growth(
     policy = devices.md_attribute(array, "consistency_policy")
     needs_ppl = (
         policy in ("ppl", "resync") and devices.md_attribute(array, "level") == "raid5"
-    )  # with a bitmap as the policy, the array has no log to restore: the bitmap takes the place of the log
+    )  # If the policy is a bitmap, the bitmap takes the place of the PPL, so there is no PPL to restore.
     final_notes = [f"{array} is larger. Give the new space to a volume: quorate storage extend {array} VOLUME +SIZE"]
     is_growing = devices.md_attribute(array, "reshape_position").isdecimal()
     if is_growing and new_disks:

@@ -34,8 +34,8 @@ from ..monitor.status import fail_count
 from ..simulate import summary as simulate_summary
 from ..staging import echo
 
-# Pure functions: whether a set may move home, what the cluster would do, and how long clients would wait. Each problem
-# is one sentence that includes the remedy.
+# The checks and estimates come first, as pure functions. Each problem is reported as one sentence that includes the
+# remedy.
 
 
 MOVE_OPERATIONS = ("stop", "start", "demote", "promote")
@@ -252,7 +252,10 @@ def _announce(ws: WorkingSet, state: SetState) -> None:
 
 
 def _move_home(backend: Backend, state: SetState, wall_clock: Clock) -> None:
-    """Move one set home and wait for it. The constraint is removed in any case, after which the set stays where it is."""
+    """Move one set home and wait for it.
+
+    The move constraint is removed afterwards, whether or not the move succeeded. The set then stays where it is.
+    """
     name, home, resource = state.storage_set.name, state.storage_set.home, state.storage_set.resource
     start_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
     ws = resources.load_working_set(backend, wall_clock())

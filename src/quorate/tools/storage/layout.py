@@ -1,19 +1,16 @@
-"""Generates the resources and constraints of a storage set as crm shell commands, and edits their parameters.
+"""Generate the resources and constraints of a storage set as crm shell commands, and edit their parameters.
 
-Terms:
-- storage set: a RAID array on shared disks, with its volumes and exports.
-- controller: one of the two cluster nodes that share the disks. A resource normally runs on its "home" controller.
-- claim: a resource (c1, c2) that stands for one controller. Starting it on the other node takes over that controller's
-  disks. It has nothing to do with `quorate claim`.
-- port: a network interface whose failure moves the set.
-- front: the resource that exports a volume by iSCSI.
-- write cache: an md journal device, called `journal` in the code.
+A storage set is a RAID array with its volumes and exports. Its disks are shared by two cluster nodes, the controllers,
+and it normally runs on its "home" controller.
 
-Location scores: a working port outweighs everything (1000 each), then comes stickiness (200), then the home controller
-(100). So a failed port moves the set, and no set fails back by itself.
+Each controller is represented by a "claim" resource (c1, c2), which has nothing to do with `quorate claim`. When a
+controller dies, its claim starts on the other node, and that start takes over the controller's disks. This works only
+if the claim was running at home, so claims fail back automatically.
 
-Claims do fail back by themselves. When a controller dies, its disks are taken over by the start of its claim on the
-other node. That start can only happen if the claim was running at home.
+Sets do not fail back. Each working port (monitored network interface) scores 1000, stickiness 200, and the home
+controller only 100. So a failed port moves the set, but the return of its home controller does not.
+
+A "front" is the resource that exports a volume by iSCSI. The write cache is an md journal device.
 """
 
 from __future__ import annotations
@@ -39,8 +36,7 @@ ShellCommand = list[str]  # one crm shell command, split into words
 
 
 def volume_group_name(name: str) -> str:
-    """Return the name of the set's volume group. It must differ from the array's name, which the array's device already
-    uses.
+    """Return the name of the set's volume group. It must differ from the set's name, which the md device already uses.
     """
     return f"v{name}"
 
@@ -163,11 +159,10 @@ def _new_iscsi_export_lines(
 
 
 def strict_names_parameter(*names: str) -> list[str]:
-    """Return `strict_names=true` if any of these parts of an iSCSI target name is not already in the form that RFC 3722
-    allows.
+    """Return `strict_names=true` if any of `names`, the parts of an iSCSI target name, violates RFC 3722.
 
-    The parameter makes the agent convert the parts to that form. It is for new exports only. Existing exports keep the
-    target names that their clients know.
+    The parameter makes the agent convert the parts to the allowed form. It is for new exports only. Existing exports
+    keep the target names that their clients know.
     """
     return [] if all(iscsi_name(name) == name for name in names) else ["strict_names=true"]
 
@@ -212,9 +207,10 @@ def iscsi_export_lines(
 def _nfs_group_lines(request: SetRequest, nodes: Sequence[str], fsid: int) -> Iterator[ShellCommand]:
     """Yield the resource group of an NFS set, and its constraints.
 
-    The virtual IP starts last and stops first, so no client reaches a server without its files. The resource that holds
-    the NFS client state sits between the file systems and the exports: the file systems cannot be unmounted until it
-    has stopped, and clients reclaim their locks only after it has started.
+    The virtual IP starts last and stops first, so no client reaches a server without its files.
+
+    The resource that holds the NFS client state comes between the file systems and the exports. The file systems cannot
+    be unmounted until it has stopped, and clients can reclaim their locks only after it has started.
     """
     name = request.name
     mounts = [filesystem_line(name, volume.name, request.file_system) for volume in request.volumes]

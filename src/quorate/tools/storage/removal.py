@@ -102,9 +102,9 @@ def resources_stopped(
     """Stop resources before the `with` block runs, and yield the target-role changes that stopped them. Raises
     CommandFailed.
 
-    They must be stopped while their constraints still exist. Otherwise all of them would stop at once, and an array
-    cannot stop while it is in use. If the stop or the block fails or is interrupted, the previous target roles are
-    restored.
+    The resources must be stopped before their constraints are deleted. Otherwise all of them would stop at once, and an
+    array cannot stop while it is in use. If the stop or the block fails or is interrupted, the previous target roles
+    are restored.
     """
     backend = session.backend
     role_changes: list[parameters.ParameterChange] = []

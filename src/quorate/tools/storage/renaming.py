@@ -1,10 +1,13 @@
-"""`quorate storage rename`: rename a storage set's array, its volume group and its configuration objects. Clients pause
-meanwhile.
+"""`quorate storage rename`: rename a storage set's array, its volume group and its configuration objects.
 
 A storage set is a RAID array with its volumes, served by one of two controllers (cluster nodes). A volume's "front" is
-the resource that exports it by iSCSI. Everything that clients know stays the same: the iSCSI target names, the
-directories and the addresses. The set's resource agent renames the on-disk metadata when it starts the set, on
-whichever controller that happens. So one configuration change performs the rename, and another one undoes it.
+the resource that exports it by iSCSI, and a "share" is a volume that is exported by NFS.
+
+Clients pause during the rename. Everything that they know stays the same: the iSCSI target names, the directories and
+the addresses.
+
+The set's resource agent renames the on-disk metadata when it starts the set, on whichever controller that happens. So
+one configuration change performs the rename, and another one undoes it.
 """
 
 from __future__ import annotations
@@ -105,8 +108,8 @@ def _stage_rename(staged: StagedCib, old_name: str, new_name: str) -> None:
     # `former` tells the agent the old name, which is still in the on-disk metadata
     stage_parameter(staged, storage_set.resource, "former", old_name)
     for volume in storage_set.volumes:
-        # The export also keeps its old iSCSI target name in `known_as`. That parameter is removed if it equals the
-        # default name.
+        # `known_as` preserves the iSCSI target name that clients know. The parameter is removed if that name equals the
+        # default one.
         stage_parameter(staged, volume.front, "set", new_name)
         stage_parameter(
             staged, volume.front, "known_as", "" if volume.known_as == f"{new_name}-{volume.name}" else volume.known_as

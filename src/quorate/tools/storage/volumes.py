@@ -182,8 +182,8 @@ def check_can_stop(state: SetState) -> None:
 def _update_client_state_directories(
     staged: StagedCib, share: Share, change: Callable[[Sequence[str]], Collection[str]]
 ) -> None:
-    """Apply `change` to the directory list of the `NfsClients` resource, which holds the NFS client state and must know
-    all directories.
+    """Apply `edit_directories` to the directory list of the `NfsClients` resource. That resource holds the NFS client
+    state, so it must know all exported directories.
     """
     if share.nfs_state_resource:
         directories = change(_resource_parameters(staged, share.nfs_state_resource).get("directories", "").split())

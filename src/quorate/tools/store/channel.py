@@ -1,20 +1,18 @@
 """The messages between the guardian of a claim and its caller.
 
-Terms:
-- claim: a named lock in the two-node key-value store. At most one node holds it.
-- job: the command or `with` block that runs under the claim.
-- guardian: a helper process that keeps the claim while the job runs.
-- caller: `quorate claim`, or a program that uses `quorate.claims`.
+A claim is a named lock in the two-node key-value store, which at most one node holds. A job is the command or `with`
+block that runs under the claim. The guardian is a helper process that keeps the claim while the job runs. Its caller is
+`quorate claim`, or a program that uses `quorate.claims`.
 
 The messages are sent in this order:
-1. caller: `Order`, which describes the job
-2. guardian: `Ready`
+
+1. caller: `Order`
+2. guardian: `Ready`. The caller then acquires the claim.
 3. caller: `Begin`, and later `BlockLeft` if the job is a `with` block
-4. guardian: `Finished`
+4. guardian: `Finished`. The caller then releases the claim.
 5. caller: `Dismiss`
 
-The caller acquires the claim between `Ready` and `Begin`, and releases it between `Finished` and `Dismiss`. If the
-channel closes anywhere after `Ready` without `Dismiss`, the guardian releases the claim as soon as the job is over.
+If the channel closes between step 2 and step 5, the guardian releases the claim as soon as the job is over.
 
 The message tags must not change, because a caller that was started before an upgrade starts a guardian of the new
 build.
@@ -49,12 +47,10 @@ class Order(msgspec.Struct, frozen=True, kw_only=True, tag="Order"):
 
 
 class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="Ready"):
-    """The guardian no longer receives signals that are sent to the caller's process group. The process `main_pid` will
-    run the command.
-    """
+    """The guardian has left the caller's process group, so signals that are sent to that group no longer reach it."""
 
     pid: int  # the guardian's PID
-    main_pid: int
+    main_pid: int  # the process that will run the command
 
 
 class Begin(msgspec.Struct, frozen=True, tag="Begin"):
@@ -107,8 +103,10 @@ def socket_pair() -> tuple[socket.socket, socket.socket]:
 
 
 def move_above_stdio(descriptor: int) -> int:
-    """Move a descriptor to 3 or above. If the caller has closed a standard stream, a new descriptor would otherwise
-    take its place.
+    """Move a descriptor to 3 or above, and return its new number.
+
+    If the program has closed a standard stream, a new descriptor gets that stream's number and would be mistaken for
+    it.
     """
     try:
         return fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, 3)

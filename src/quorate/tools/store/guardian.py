@@ -1,18 +1,16 @@
 """The guardian of a claim: a process that outlives its caller, so that the claim is held exactly as long as the job
 runs.
 
-Terms:
-- claim: a named lock in the two-node key-value store (the "store").
-- job: the command or `with` block that runs under the claim. The `Order` message (`job_spec`) describes it.
-- caller: the process that started the guardian, such as `quorate claim`.
-- holder: a unique token that distinguishes this use of the claim from others on the same node.
-- `keep_until`: the time until which the claim stays held even if the job ends earlier.
+A claim is a named lock in the two-node key-value store (the "store"). The job is the command or `with` block that runs
+under the claim. The caller is the process that started the guardian, such as `quorate claim`. A claim's `holder` is a
+unique token that distinguishes this use of the claim from others on the same node. The claim stays held until
+`keep_until`, even if the job ends earlier.
 
 The guardian renews the claim and has the job killed if the node loses it. It also releases the claim whenever the
 caller cannot: the caller was killed, got no reply from the store, or returned while processes of the job were still
 running.
 
-`guarding` starts the guardian, and `channel` defines the messages between it and the caller.
+The module `guarding` starts the guardian, and the module `channel` defines the messages between it and the caller.
 """
 
 from __future__ import annotations
@@ -54,7 +52,7 @@ class Guardian:
     ) -> None:
         self._channel, self._job_spec, self._job, self._connection = channel, job_spec, job, connection
         self._confirmed_at = 0.0  # when the store last answered a renewal
-        # SIGTERM arrived or the caller is waiting, so retries of the release are cut short
+        # Set when SIGTERM has arrived or the caller is waiting. Retries of the release are then cut short.
         self._is_terminated = False
         self._is_store_disabled = False
 
@@ -88,8 +86,8 @@ class Guardian:
         poller.register(self._channel, select.POLLIN)
         self._confirmed_at = holding.now()
         poll_at = self._confirmed_at + POLL_SECONDS
-        # Flags: the main process or the block has ended; the claim was lost; the job was killed because the store is
-        # disabled; `Finished` was sent.
+        # `has_main_ended`: the main process has exited, or the block was left. Other processes of the job may still
+        # run. `is_job_killed`: the job was killed because the store is disabled.
         has_ended = is_lost = is_stopped = is_reported = False
         while self._job.is_running():
             if self._job.has_ended and not has_ended:
@@ -114,8 +112,8 @@ class Guardian:
             if self._channel.fileno() in readable_fds:
                 if receive(self._channel) is None:
                     poller.unregister(self._channel)
-                    # The caller is gone, so renew at once. The store refuses `quorate claim --release` only while the
-                    # holder is connected.
+                    # The caller is gone, so renew at once, which connects this holder to the store. The store refuses
+                    # `quorate claim --release` only while the holder is connected.
                     poll_at = 0.0
                 self._job.on_caller_done()
         return None if is_reported else Finished(returncode=self._job.returncode, is_lost=is_lost)
@@ -123,9 +121,9 @@ class Guardian:
     def _renew(self) -> bool:
         """Renew the claim, and return whether this node still holds it.
 
-        The claim stays valid while the store is unavailable because it waits for the other node. It is lost if the
-        store is disabled, if this node is leaving the cluster, or if the store has not answered for
-        `STORE_SILENCE_SECONDS`.
+        The claim is lost if the store is disabled, if this node is leaving the cluster, or if the store has not
+        answered for `STORE_SILENCE_SECONDS`. A store that is only waiting for the other node reports itself as
+        unavailable too, but the claim stays valid then.
         """
         try:
             answer = self._connection.ask(requests.Claim(self._job_spec.name, 0, self._job_spec.holder))
@@ -153,7 +151,8 @@ class Guardian:
         self._is_terminated = True
 
     def _hand_over(self, job_result: Finished, keep_until: float = 0.0) -> None:
-        """Let the caller release the claim, and release it here if the caller does not."""
+        """Send the job's result to the caller, which then releases the claim. Release it here if the caller does not.
+        """
         send(self._channel, job_result)
         if not isinstance(receive(self._channel), Dismiss):
             self._release(keep_until)

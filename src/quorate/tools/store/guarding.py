@@ -68,9 +68,10 @@ class GuardedClaim:
         """Request the claim, and return its current owner. Once the job has started, the claim is held for at least
         `keep_seconds`.
 
-        A job with `keep_seconds` is meant to run once per period, so this method retries while the store cannot decide
-        yet. It retries for at most half of `keep_seconds`. Another node may have run the job in the meantime, and the
-        retries must end long before that node's claim expires.
+        A job with `keep_seconds` is meant to run once per period, on any node, and should not be skipped. So this
+        method retries while the store cannot decide who gets the claim. Meanwhile another node may have got the claim
+        and run the job. If the retries outlasted that node's claim, the job would run twice, so they last at most half
+        of `keep_seconds`.
         """
         self._may_hold_claim = True
         try:

@@ -81,11 +81,12 @@ def release(
 ) -> requests.Claimed:
     """Release a claim, and return its owner afterwards.
 
-    If `keep_until` (on the clock of `now`) is still in the future, the holder's claim is set to expire at that time
-    instead.
+    If `keep_until` (in seconds of CLOCK_BOOTTIME) is still in the future, the holder's claim is set to expire at that
+    time instead.
 
-    The claim of a `holder` must be released even if this node has lost it, because a restarted store still has it. A
-    release with a `holder` is therefore retried for longer, and `on_delay` is called once if it takes a while.
+    A claim survives a restart of the store, so the claim of a `holder` must be released even if this node has lost it
+    for now. A release with a `holder` is therefore retried for longer, and `on_delay` is called once if it takes a
+    while.
     """
     start_time, is_delay_reported = now(), False
     while True:

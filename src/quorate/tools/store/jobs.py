@@ -3,7 +3,7 @@ processes that it started.
 
 A claim is a named lock in the two-node key-value store, which at most one node holds. The guardian is a helper process
 that keeps the claim while the job runs. It uses these classes to start, watch and kill the job. The caller is the
-process that started the guardian, and its `Order` message (`job_spec`) describes the job.
+process that started the guardian.
 """
 
 from __future__ import annotations
@@ -48,14 +48,14 @@ class CommandJob:
             channel.close()
             _exec_when_triggered(job_spec, other_end.fileno())
         other_end.close()
-        self.descriptors = [self._trigger.fileno()]  # the descriptors that the guardian must keep open
+        self.descriptors = [self._trigger.fileno()]  # the guardian must keep these open
 
     def start(self) -> int:
         """Run the command. Return 0, or the errno if it cannot be started."""
         with (
             self._trigger,
             contextlib.suppress(ConnectionError),
-        ):  # a signal has killed the main process; `is_running` will notice
+        ):  # the error means that a signal has killed the main process; `is_running` will notice
             self._trigger.sendall(b"!")
             return int(self._trigger.recv(16) or 0)
         return 0

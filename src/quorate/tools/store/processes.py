@@ -85,7 +85,8 @@ def descendants(pid: int, *, excluded: frozenset[tuple[int, int]] = frozenset())
 def is_guardian(process: Process) -> bool:
     """Return whether a process is the guardian of a claim.
 
-    A command that is about to start has the same command line, but it is not a process group leader.
+    The guardian forks the job's main process, which has the same command line until it executes the command. Only the
+    guardian is a process group leader.
     """
     return process.group_id == process.pid and proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [
         b"-m",
@@ -104,7 +105,7 @@ def send_signal(processes: Iterable[Process], signum: int) -> None:
     for process in processes:
         with contextlib.suppress(
             ProcessLookupError, PermissionError
-        ):  # it has exited, or runs as another user and is waited for
+        ):  # the process has exited, or it runs as another user and can only be waited for
             os.kill(process.pid, signum)
             os.kill(process.pid, signal.SIGCONT)
 

@@ -3,9 +3,9 @@
 A claim is a named lock in the two-node key-value store. The guardian is the helper process that keeps the claim while a
 job (a command or a `with` block) runs under it.
 
-If the guardian gives up, nothing else releases the claim until the node is off. Even a restarted store still has the
-claim. So the guardian waits for any store that may yet accept the release. However, it must not linger forever or delay
-a shutdown.
+If the guardian gives up, nothing else releases the claim until the node is off, because a claim survives a restart of
+the store. So the guardian keeps trying while the store may yet accept the release. However, it must not linger forever
+or delay a shutdown.
 """
 
 from __future__ import annotations
@@ -27,12 +27,13 @@ def release_with_retries(
 ) -> None:
     """Release the holder's claim, or let it expire at `keep_until`. Raises the last CommandFailed when it gives up.
 
-    `is_terminated` returns true once the guardian should finish soon, as after SIGTERM. The time limits are:
-    - The store answers but cannot decide yet: no limit. After termination, as long as fencing takes.
-    - The store does not respond: `STORE_ABSENT_SECONDS_MAX`. After termination, as long as replacing the store's
+    `should_exit_soon` returns true after SIGTERM, for example, and shortens the time limits:
+
+    - The store answers but cannot decide yet: normally no limit; shortened to as long as fencing takes.
+    - The store does not respond: normally `STORE_ABSENT_SECONDS_MAX`; shortened to as long as replacing the store's
       process takes.
     """
-    # when the store last answered, and when `is_terminated` was last seen to be false
+    # when the store last answered, and when `should_exit_soon` was last seen to be false
     answered_at = last_unterminated_at = holding.now()
     pause_seconds = holding.RETRY_PAUSE_SECONDS
     while True:

@@ -76,8 +76,9 @@ class GuardedCommand:
         return processes.descendants(os.getpid(), excluded=self._unrelated_processes)
 
     def _forward(self, siginfo: signal.struct_siginfo) -> None:
-        """Forward a signal to the job's processes in the process group of its main process, unless the terminal has
-        already sent it there.
+        """Forward a signal to those processes of the job that are in its main process's group.
+
+        A signal from the keyboard is not forwarded if the terminal has already sent it to that group.
         """
         job = self._job_processes()
         group = next((process.group_id for process in job if process.pid == self.claim.guardian.main_pid), os.getpgrp())

@@ -34,7 +34,7 @@ class _HeldRequest(msgspec.Struct, frozen=True):
     """A request that is held because its target shows signs of life."""
 
     event: ev.Asked
-    until: int  # when the request is refused, in ns
+    until: int  # in ns
 
 
 class LivenessChecks:

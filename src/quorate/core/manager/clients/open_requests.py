@@ -1,15 +1,10 @@
 """Keeps the client requests that have no reply yet, and takes their entries through the replicated log.
 
-`OpenRequests` is the table of these requests. `LoggedRequests` submits their entries and decides when to reply.
+An entry is *applied* as soon as it has its place in the log. It is *committed* when enough nodes have it that it cannot
+be undone. If the membership (the *view*) changes before then, the entry may have to be submitted again.
 
-Terms:
-- view: one agreed membership of the cluster. Entries that are not committed when the view changes may have to be
-  submitted again.
-- applied, committed: an entry is applied as soon as it has its place in the log. It is committed when enough nodes have
-  it that it cannot be undone.
-- replica: this node's copy of the log.
-- fate: the exit code and message of a request whose entry was applied. `state.fates` has them by request id.
-- promise: a node's guarantee to self-fence within a known time after it is cut off.
+The replicated state records the exit code and message of each applied request, by request id. This lets a repeated
+request get its original outcome.
 """
 
 from __future__ import annotations
@@ -199,7 +194,7 @@ class LoggedRequests:
         If `entry` is None, the kind of request is unknown, and it is treated like a configuration change.
         """
         replica = self._cluster.replica
-        outcome = self._cluster.state.fates.get(key)
+        outcome = self._cluster.state.fates.get(key)  # `fates` has the outcome of each applied request
         if outcome is None or replica is None:
             return None
         if entry is not None and not isinstance(entry, entries.Change):
@@ -285,11 +280,10 @@ class LoggedRequests:
         return pending.committed and replica.is_applied_everywhere(pending.index) and not self._awaits_release(pending)
 
     def _awaits_release(self, pending: OpenRequest) -> bool:
-        """Return whether this change should release nodes from their promise to self-fence, and some are still bound by
-        it.
+        """Return whether this change should release nodes from their promise to self-fence when cut off, and some are
+        not released yet.
 
-        An example is a change to maintenance mode. `still_bound` names those nodes, and `still_bound_since` is the log
-        index of the change.
+        An example is a change to maintenance mode.
         """
         return (
             bool(self._cluster.still_bound) and pending.committed and pending.index == self._cluster.still_bound_since

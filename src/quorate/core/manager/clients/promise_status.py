@@ -1,8 +1,8 @@
 """Reports the nodes' self-fencing promises to clients, and refuses a failover time that the nodes cannot keep.
 
 A promise is a node's commitment to run no services once it has been cut off from the majority for `off_ms`
-(docs/decisions/0500-self-fencing-promises.md). A node that has stated none, such as one of an older release, has an
-*assumed* promise. A banner is a warning at the top of the cluster status.
+(docs/decisions/0500-self-fencing-promises.md). A node that has stated none, such as one with an older quorate version,
+has an *assumed* promise. A banner is a warning at the top of the cluster status.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
         if older_members := cluster.log.members_older_than(PROMISES):
             yield say("promise.older-release", nodes=older_members)
         elif possibly_older and any(entry.is_assumed for entry in promises):
-            yield say("promise.not-met", nodes=possibly_older)
+            yield say("promise.not-met", nodes=possibly_older)  # the version of these nodes is not known
 
 
 def failover_time_refusal(cluster: KnownCluster, xml: bytes | None) -> Said:

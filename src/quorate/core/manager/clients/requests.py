@@ -1,7 +1,6 @@
 """Validates and dispatches client requests, and rechecks the pending ones after each event.
 
 The work is done by the other modules of this package:
-
 - `queries` answers read-only requests from this node's copy of the state.
 - `writes` turns changes into entries, which `open_requests` takes through the replicated log.
 - `fence_requests` tracks requested fencings.
@@ -10,8 +9,8 @@ The work is done by the other modules of this package:
 
 This module also notifies subscribed clients when the state of the cluster changes.
 
-The *manager* is the node's main state machine, and its components are *parts*. A *view* is an agreed membership, and
-the *replica* is this node's copy of the replicated log. The module `rights` decides what a remote node may request.
+The *manager* is the node's main state machine. A *view* is an agreed membership, and the *replica* is this node's copy
+of the replicated log. The module `rights` decides what a remote node may request.
 """
 
 from __future__ import annotations

@@ -51,8 +51,8 @@ def is_allowed(cluster: KnownCluster, event: ev.Asked) -> bool:
 def may_ask_before_joining(event: ev.Asked) -> bool:
     """Return whether the request may be handled before this node has joined the cluster.
 
-    The ACLs that this node has stored may be outdated. So a request that changes something, and is not checked again
-    when it is logged, has to wait.
+    Until then, the ACLs that this node has stored may be outdated. So a change has to wait, unless its permission is
+    checked again when its log entry is applied.
     """
     if (event.uid == 0 and not event.request.user) or event.user in acl.UNRESTRICTED_USERS:
         return True

@@ -1,17 +1,14 @@
 """Builds the status reply, which holds what this node knows about the cluster, for `crm_mon`, `quorate status` and
 other clients.
 
-Terms:
-- banner: a warning that is shown at the top of the status. It is a localized message (`Sentence`), which `say` builds
-  from its code.
-- manager: the node's main state machine. Its components are *parts*, and an optional part is disabled if it raises an
-  exception.
-- engine: the membership and messaging process. A *view* is a membership that it reports.
-- replica: this node's copy of the replicated log.
-- arbiter: something other than a node that can grant a vote, object to a node, or postpone a failover.
-- graced: a node that is up, but whose manager has exited and still has time to come back.
-- promise: a node's guarantee to self-fence within `off_ms` of being cut off.
-- fork: a configuration that has diverged from the cluster's.
+A *banner* is a warning at the top of the status. It is a localized message (`Sentence`), which `say` builds from its
+code.
+
+The facts come from the components (*parts*) of the manager, the node's main state machine, and from the *engine*, the
+membership and messaging process. A *view* is a membership that the engine reports, and the *replica* is this node's
+copy of the replicated log. An *arbiter* is a tie-breaker that is not a node. A *graced* node is up, but its manager has
+exited and still has time to come back. A *promise* is a node's guarantee to self-fence within `off_ms` of being cut
+off.
 """
 
 from __future__ import annotations
@@ -121,8 +118,8 @@ def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
 
 
 # The status of quorate's two-node key-value store (docs/store.md). Each node publishes in a node attribute whether its
-# programs hold ("have won") keys or claims there. A claim is a name that a program has reserved for its node. If the
-# store stays closed until an operator acts, the attribute also says why.
+# programs hold keys or claims there. A claim is a name that a program has reserved for its node. If the store stays
+# closed until an operator acts, the attribute also says why.
 
 
 def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.WonKeysReport]]:
@@ -251,7 +248,8 @@ class StatusPage:
         cluster, situation = self._cluster, self._cluster.situation
         members = situation.view.members if situation.view is not None else ()
         view_node_ids = situation.view.nodes if situation.view is not None else ()
-        # `DRILLS` and `HANDOVERS` are the versions of the log's rules that introduced those features
+        # Drills and handovers are features. `DRILLS` and `HANDOVERS` are the versions of the log's rules that
+        # introduced them.
         without_drills = cluster.replica.members_older_than(DRILLS) if cluster.replica is not None else ()
         nodes = []
         least = min_rules_version(cluster.state.cib)
@@ -354,6 +352,7 @@ class StatusPage:
         if options.policy == "ignore":
             yield say("manager.quorum-ignored")
         if cluster.state.forked:
+            # the configuration has diverged from the cluster's
             yield say("manager.forked", where=cluster.state.forked)
         # Corosync's quorum service reports no quorum
         if situation.view is not None and situation.view.vetoed:

@@ -5,8 +5,7 @@ This module decides which requests are refused before they are logged, and which
 its reply.
 
 Each request has an id (`request.request`). `state.fates` has the exit code and message of each request that was already
-applied, so a request that is found there is a retry. `situation.rights` has the partition's permissions.
-`members_older_than` returns the members whose release lacks a feature.
+applied, so a request that is found there is a retry.
 """
 
 from __future__ import annotations
@@ -43,10 +42,9 @@ from .open_requests import LoggedRequests, OpenRequest, OpenRequests
 from .promise_status import failover_time_refusal
 from .queries import Queries
 
-# A change must not add a remote or guest node if a member has the same name, or if a member runs a release that does
-# not support such nodes. The containers of a bundle with a primitive inside are guest nodes too.
-# Neither refusal can be overridden by force. A member with an earlier release considers the resources on a remote node
-# stopped, and it may be the DC.
+# A change must not add a remote or guest node if a member has the same name, or if a member's quorate version does not
+# support such nodes. The containers of a bundle with a primitive inside are guest nodes too. Force overrides neither
+# refusal: an older member considers the resources on a remote node stopped, and it may be the DC.
 
 
 _KEYWORDS = (b"remote", b"bundle")  # a change that contains none of these adds no remote or guest node
@@ -188,8 +186,8 @@ class Writes:
         ):
             return []
         outputs, message = outcome
-        # A command without outputs grants a ticket. If it was already submitted, the other nodes may have received it,
-        # so its outcome is unknown.
+        # There are no outputs only if the command grants a ticket. If it was already submitted, the other nodes may
+        # have received it, so its outcome is unknown.
         if not outputs and (pending.logged or key in self._cluster.state.fates):
             return [self._logged_requests.expire(key, pending)]
         return [*outputs, self._open_requests.close(key, rc=RC_QUORUM, message=message)]
@@ -279,6 +277,7 @@ class Writes:
         """
         state = self._cluster.state
         if request.decision not in ("now", "no"):
+            # the decision is not a valid one
             return [reply(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.decision))]
         if request.node not in state.nodes:
             return [reply(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]

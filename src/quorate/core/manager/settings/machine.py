@@ -76,7 +76,7 @@ class AgreedSettings(ManagerPart):
         self._cluster = cluster
         self._local_configuration = cluster.configuration  # the configuration from this node's own file
         self.agreed: Agreed | None = None
-        # not the engine itself, but its last answer to a `Reconfigure` request
+        # the engine's reply to the last `Reconfigure` request
         self.engine: group.Reconfigured | None = None
         self._published_settings: Agreed | None = None  # the settings last passed to the engine and the driver
         self._files = SettingsFiles(cluster)
@@ -205,9 +205,9 @@ class AgreedSettings(ManagerPart):
         The engine may need the settings to know which nodes to contact. The manager itself gets them only with the
         replicated state.
 
-        Settings with this node's own epoch are passed on too, for two reasons. Both steps of a change have the same
-        epoch, so a node that has only the first step is still behind. And a node that has the second step may have lost
-        the other nodes before it passed the settings to its engine.
+        Settings with this node's own epoch are passed on too. Both steps of a change have the same epoch, so this node
+        may have only the first step. Or it may have the second step, but have lost the other nodes before it passed the
+        settings to its engine.
         """
         current_settings, rights = self.agreed, self._cluster.situation.rights
         is_same_cluster = agreed.cluster == self._cluster.configuration.cluster and (

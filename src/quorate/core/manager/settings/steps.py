@@ -1,20 +1,18 @@
 """The changes of the cluster-wide settings that the DC logs on its own.
 
-A change takes two steps. Each step is a complete settings object (`Agreed`) that is written to the replicated log, so a
-variable named `step` holds settings. The first step keeps the previous settings in its field `former`, and quorum then
-needs a majority under both. The second step finishes or undoes the change. `core/quorum/agreement` builds the steps.
-
-Other terms:
-- engine: the membership and messaging layer (quorate's own, or Corosync). A view is one membership that it reports.
-- arbiter: a tie-breaker that is not a node. Its verdict says whether it grants its vote to this partition.
-- lineage: a numbered period of the log in which the configuration could be changed, comparable to a Raft term. An
-  arbiter records the newest lineage, and refuses its vote to partitions with an older one.
-
 This module decides:
 - when the first settings are agreed;
 - when a change is finished or undone;
 - when an added node gets its vote;
 - when files that were all edited in the same way become the cluster's settings.
+
+A change takes two steps. Each step is a complete settings object (`Agreed`) that is written to the replicated log. The
+first step keeps the previous settings in its field `former`, and quorum then needs a majority under both. The second
+step finishes or undoes the change. `core/quorum/agreement` builds the steps.
+
+An arbiter is a tie-breaker that is not a node. It records the newest lineage of the log (comparable to a Raft term),
+and refuses its vote to partitions with an older one. The engine is the membership and messaging layer (quorate's own,
+or Corosync), and a view is one membership that it reports.
 """
 
 from __future__ import annotations
@@ -134,8 +132,8 @@ class SettingsSteps:
             return []
         step = self._first_settings(replica) if agreed is None else self._next_step(replica, agreed, now)
         if step is None:
-            # All members have the first step, but it may not be recorded yet (see `_is_recorded`). A new lineage gives
-            # the arbiter something to record.
+            # All members have the first step, but an arbiter may still have to record it. Arbiters record only
+            # lineages, so a new one is opened.
             is_unrecorded = agreed is not None and agreed.former is not None and replica.are_settings_everywhere
             return self._records.open_lineage(situation.online, now) if is_unrecorded else []
         text = step.text

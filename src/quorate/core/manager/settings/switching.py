@@ -1,27 +1,25 @@
 """Changes the engine (the membership and messaging layer: quorate's own, or Corosync) of a running cluster.
 
-A view is one membership that an engine reports. The manager is a node's main cluster process, and the supervisor starts
-and stops the engine at its request.
-
 Nodes on different engines cannot hear each other, so nothing can be agreed during the change. All nodes therefore
 switch at the same moment, and keep the new engine if they all meet on it:
 - The change is announced through the replicated log while all nodes are online. Each node switches `CHANGE_LEAD_NS`
-  later.
+  later, by asking its supervisor process to run the new engine.
 - A node that then misses another node for `MEET_NS` goes back to the former engine. The others now miss this node, and
   go back too.
 - Once all have met, the DC has the cluster agree on the engine, as on any other setting (`steps`).
 - A node that fails during the change may come back with the wrong engine. It then searches for the others
   (`EngineSearch`).
 
-Managers and services keep running. On a busy machine an engine is slow to start, so a node may be without a membership
-for longer than after an engine crash. It is allowed `CHANGE_GRACE_NS` from the switch, which is enough to try the new
-engine and return to the former one. No other node takes over its services meanwhile:
-- With fencing, nothing starts elsewhere before the node is fenced, however long anybody waits. The others wait only so
-  that they do not fence a healthy node.
-- Without fencing, safety depends on timing. The node begins to stop its services `CHANGE_GRACE_NS` after its switch.
-  The others count from their own switch, and the node may have switched later by up to `CHANGE_LEAD_NS` plus a token
-  timeout. (A node that hears of the change even later sees that the others are gone, and does not switch.) So they wait
-  for that margin too, and then for all of the node's stops (`arbitration/lost_node_waits`).
+The manager (a node's main cluster process) and the services keep running. An engine is slow to start on a busy machine.
+So a node may be without a view (a membership) for `CHANGE_GRACE_NS` after the switch, which is longer than after an
+engine crash. That is enough to try the new engine and return to the former one. No other node takes over its services
+meanwhile:
+- With fencing, nothing starts elsewhere before the node is fenced. The others wait only so that they do not fence a
+  healthy node.
+- Without fencing, safety depends on timing. The node begins to stop its services `CHANGE_GRACE_NS` after its own
+  switch. It may have switched later than the others, by up to `CHANGE_LEAD_NS` plus a token timeout. (A node that hears
+  of the change even later sees that the others are gone, and does not switch.) The others therefore wait for the grace
+  period, for that margin, and then for all of the node's stops (`arbitration/lost_node_waits`).
 - A node that has promised to self-fence within a set time extends that time by `CHANGE_GRACE_NS` before its engine
   exits (`own_promise`).
 """
@@ -84,7 +82,7 @@ class EngineSearch:
         # The former and the next engine of a change that may not have finished on all nodes. It is empty if there is
         # none.
         self.engine_change = cluster.configuration.engine_change
-        # `is_new`: this manager has had no view yet. `is_alone`: no other node has been seen on the current engine.
+        # `is_alone`: no other node has been seen on the current engine
         self.is_new = self.is_alone = True
         self._withholds_quorum = False
         self._switch_count = 0  # how often the search has switched the engine

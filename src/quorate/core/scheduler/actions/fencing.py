@@ -49,7 +49,8 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
                     order(fencings[-1], fencing, ORDERED)
                 fencings.append(fencing)
         elif (
-            # a node may not leave while it has failed to stop a service whose state is in doubt
+            # A node may not leave if it has failed to stop a service whose state there is unknown, because the agent
+            # has only failed on that node since boot.
             node.shutdown and not node.is_remote_or_guest and node.online and not is_shutdown_blocked_by_doubt(ws, node)
         ):
             shutdown = _shutdown_action(ws, node)
@@ -78,8 +79,9 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
 
 
 def _has_managed_resource(ws: WorkingSet, rsc: Resource) -> bool:
-    """Return whether anything in `rsc` is managed. A resource that is only left alone because its node is offline
-    counts too.
+    """Return whether anything in `rsc` is managed.
+
+    A resource also counts as managed if it is blocked because its node went offline while running it.
     """
     is_on_offline_node = rsc.blocked and holding_node(ws, rsc) is not None
     return rsc.managed or is_on_offline_node or any(_has_managed_resource(ws, child) for child in rsc.children)
@@ -222,14 +224,15 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
 
 
 # A restart in place need not wait until another node is fenced. The functions below decide which starts and promotions
-# are exempt from that wait.
+# are exempt from that wait. Pacemaker has no such exemption: there, every start waits for every fencing.
 #
-# A lost node is fenced because it may still run what is started elsewhere. That does not apply to a service that was
-# active on a healthy node and is certainly not active on the lost one. An unknown state counts as "may run". The
-# executor checks again just before the start, using its own observations (`core/executor/activity`).
+# A lost node is fenced because it may still run a service that is started elsewhere. There is no such risk if the
+# service was active on a healthy node and is certainly not active on the lost one. An unknown state counts as "may
+# run". The executor checks again just before the start, using its own observations (`core/executor/activity`).
 #
-# An exempt action keeps its other orderings, including those after resources that were on the lost node. In Pacemaker's
-# recorded transitions, every start waits for every fencing.
+# An exempt action keeps its other orderings, including those after resources that were on the lost node.
+#
+# The table gives the role that the resource must already have, by task.
 
 # The role that the resource must already have, by task.
 _MINIMUM_CURRENT_ROLE = {"start": Role.STARTED, "promote": Role.PROMOTED}
@@ -248,10 +251,10 @@ def is_free_of_fencing(ws: WorkingSet, rsc: Resource, task: str, node: Node | No
 
 
 def _may_run_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    """Return whether the node's history leaves any doubt that the resource is stopped there.
+    """Return False only if the node's history shows that the resource is stopped there.
 
-    A history name with an instance number may date from an earlier configuration, so the number only distinguishes
-    unique instances.
+    For an anonymous clone, history entries with any instance number count, because the numbers may date from an earlier
+    configuration. For a unique clone, entries with another instance's number do not count.
     """
     has_history = False
     for element, name, operations in ws.extra.get("history_elements", {}).get(node.name, ()):

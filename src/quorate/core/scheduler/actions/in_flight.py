@@ -1,15 +1,14 @@
 """Fits the operations that are already in flight (`facts/in_flight`) into a new transition.
 
-Terms:
-- adopted: an action of the new graph is marked as being the in-flight operation. The controller then waits for that
-  operation instead of requesting it again.
-- lasting: an in-flight start or promotion whose resource stays in place in the new transition.
-- reverted: treated as not done yet.
-- awaited: an in-flight operation of an unmanaged resource. Of that resource's actions, only this one stays in the
-  graph.
+If the new graph has an action for an in-flight operation, the action *adopts* that operation: the controller waits for
+its result instead of requesting it again.
 
-In the first scheduler pass, an in-flight start or promotion counts as done. If it turns out to be lasting, a second
-pass reverts it, so that later actions wait for it.
+In the first scheduler pass, an in-flight start or promotion counts as done. If the new transition leaves its resource
+in place, the operation is *lasting*. A second pass then *reverts* it, which means treating it as not done yet, so that
+later actions wait for it.
+
+An in-flight operation of an unmanaged resource is *awaited*: of that resource's actions, only this one stays in the
+graph.
 """
 
 from __future__ import annotations
@@ -125,8 +124,8 @@ def adopt_in_flight(ws: WorkingSet) -> None:
 def _order_after_adopted_promotions(adopted: dict[int, str], promotions: list[Action]) -> None:
     """Order new promotions after those in flight.
 
-    An agent may choose the next instances during its own promotion, as Galera's does. Those look for a promoted
-    instance, and give up if there is none.
+    During its own promotion, an agent may choose the instances to promote next, as Galera's does. Those instances need
+    an instance that is already promoted, and give up if there is none.
     """
     for first in promotions:
         for then in promotions:

@@ -148,7 +148,7 @@ _TASKS = ("start", "stop", "promote", "demote")
 
 
 def _collect_entries(ws: WorkingSet, rsc: Resource, include_actions: bool, notifier: Notifier) -> None:
-    """Add the state of each instance to `notifier.entries`, and optionally its scheduled actions."""
+    """Record the state of each instance in `notifier`, and optionally its scheduled actions."""
     if notifier.allowed is None:
         notifier.allowed = rsc.allowed
     if rsc.children:
@@ -257,7 +257,7 @@ def _create_notify_action(
     done: Action | None,
     notifier: Notifier,
 ) -> Action | None:
-    """Create the notify action of one instance on a node, ordered between the pseudo-actions `cause` and `done`."""
+    """Create the notify action of one instance on a node, ordered between the two given pseudo-actions."""
     if cause is None or done is None or node is None or not node.online or not cause.flags & RUNNABLE:
         return None
     key = notify_key(rsc.id, cause.meta["notify_type"], cause.meta["notify_operation"])

@@ -104,7 +104,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         rsc.stop_unexpected = False
     need_stop |= in_flight.is_in_flight(ws, rsc, "stop")
     if rsc.start_pending:
-        # On the assigned node: a start that is in flight elsewhere is not waited for.
+        # This refers only to the assigned node. A start that is in flight on another node is not waited for.
         start_action(ws, rsc, rsc.assigned, True).flags |= ALWAYS_IN_GRAPH
     if is_moving:
         pass
@@ -135,8 +135,8 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
 def _schedule_restart(
     ws: WorkingSet, rsc: Resource, current_node: Node | None, need_stop: bool, need_promote: bool
 ) -> None:
-    """Schedule a stop and the way back to the current role. The actions are optional unless `need_stop` or
-    `need_promote` is set.
+    """Schedule a stop, and the actions that bring the resource back to its current role. The actions are optional
+    unless `need_stop` or `need_promote` is set.
     """
     role = rsc.role
     rsc.restarting = True

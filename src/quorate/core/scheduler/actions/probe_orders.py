@@ -39,8 +39,8 @@ def order_probes(ws: WorkingSet) -> None:
 def _order_refresh_probes(ws: WorkingSet, refreshed: set[tuple[int, str]]) -> None:
     """Order the probe of a refreshed resource before the stops of its dependents, whether the probe has begun or not.
 
-    After a refresh the resource's state is unknown, although it is running. `refreshed` holds (node index, history
-    name) pairs.
+    A refresh clears the history, so the resource's state is unknown although it may be running. `refreshed` holds (node
+    index, history name) pairs.
     """
     probes = [
         action
@@ -53,7 +53,8 @@ def _order_refresh_probes(ws: WorkingSet, refreshed: set[tuple[int, str]]) -> No
     ]
     if not probes:
         return
-    # The dependents of each resource, by its index. The flag says whether they depend on it from other nodes too.
+    # The dependents of each resource, by its index. The flag is true if the dependent relies on the resource from any
+    # node, and false if only on the same node.
     dependents: dict[int, list[tuple[Resource, bool]]] = {}
     for colocation in ws.colocations:
         if colocation.score > 0:
@@ -108,8 +109,9 @@ def _all_dependents(
 def _order_before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action]) -> None:
     """Order a probe before the given stops, except those that it has to wait for.
 
-    A probe may wait for a new connection to its node, and the old connection only ends after the stops, so ordering
-    them would deadlock. For a CIB from Pacemaker the ordering is kept, as Pacemaker does.
+    If the connection to a remote node is restarted, a probe there waits for the new connection. The old connection ends
+    only after the stops, so putting the probe before them would deadlock. For a CIB from Pacemaker the ordering is
+    kept, as Pacemaker does.
     """
     if is_quorate_cib(ws):
         prerequisite_ids = _actions_before_reconnect(probe_action)
@@ -136,8 +138,8 @@ def _demotions_before(stop: Action) -> list[Action]:
 
 
 def _actions_before_reconnect(probe_action: Action) -> set[int]:
-    """Return the ids of the actions that must complete before the connection to the probe's node is restarted, if it
-    is.
+    """Return the ids of the actions that must complete before the connection to the probe's node is restarted. The set
+    is empty if that connection is not stopped.
     """
     connection = probe_action.node.remote_resource if probe_action.node is not None else None
     link_resources = [
@@ -240,10 +242,11 @@ def _order_probes_before_restarts(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _promotions(ws: WorkingSet, rsc: Resource) -> list[Action]:
-    """Return the promote actions of the resource and its parents, because a probe may find that it is promoted already.
+    """Return the promote actions of the resource and its parents. A probe may find the resource promoted already, which
+    makes them unnecessary.
 
-    Pacemaker only orders probes before what starts imply, so there a refresh of a promoted database restarts its
-    clients. A CIB from Pacemaker is scheduled the same way.
+    Pacemaker orders probes only before the restarts that a start implies, not a promotion. There, a refresh of a
+    promoted database restarts its clients. To match that, the list is empty for a CIB from Pacemaker.
     """
     if not rsc.top.promotable or not is_quorate_cib(ws):
         return []

@@ -90,8 +90,8 @@ def _should_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
         return False
     if node.is_remote_or_guest:
         if node.remote_resource is not None and node.remote_resource.removed and is_quorate_cib(ws):
-            # The node is only being drained. A container that shares its host's network would find the host's
-            # addresses.
+            # The node's connection was removed from the configuration, so resources are only being moved off it. In a
+            # container that shares its host's network, a probe would find the host's addresses.
             return False
         if rsc.is_fencing_device or rsc.is_remote_connection:
             return False
@@ -164,11 +164,11 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
                         ORDERED | UNRUNNABLE_FIRST_BLOCKS,
                     )
     add_ordering(ws, rsc, None, action, top, op_key(top.id, "start"), None, flags)
-    # If nothing needs starting, no start orders the promotion after the probe.
+    # A promotion normally follows the probe by way of the start. If nothing needs starting, it needs its own ordering.
     if top.promotable and is_quorate_cib(ws):
         promote_flags = ORDERED if action.runnable else ORDERED | UNRUNNABLE_FIRST_BLOCKS
         add_ordering(ws, rsc, None, action, top, op_key(top.id, "promote"), None, promote_flags)
-    # A parameter change has created the reload by now, if there is one.
+    # If a parameter change requires a reload, that action has already been created.
     if "reload-agent" in top.actions_by_task:
         add_ordering(ws, rsc, None, action, top, op_key(top.id, "reload-agent"), None, ORDERED)
     return True

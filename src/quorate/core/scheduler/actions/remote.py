@@ -209,8 +209,8 @@ def schedule_maintenance_update(ws: WorkingSet) -> None:
 
 
 def substitute_address(rsc: Resource, attributes: dict[str, str]) -> None:
-    """Replace `addr=#uname` in the connection to a container without its own address by the name of the container's
-    host.
+    """Replace `addr=#uname` in a connection's attributes with the name of its container's host. This is for containers
+    that have no address of their own.
     """
     if rsc.is_remote_connection and attributes.get("addr") == "#uname" and rsc.container is not None:
         host = rsc.container.assigned or current_node(rsc.container)

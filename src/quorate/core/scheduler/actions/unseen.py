@@ -1,8 +1,8 @@
 """Schedules actions for "unseen" resources. A resource is unseen on a node if its agent has only failed there since the
 node booted (`facts/unseen`).
 
-The state of such a resource on that node is in doubt, so it is stopped there once. If the stop fails too, it is probed
-again periodically, because what the agent needs may have come up since.
+Nobody knows whether such a resource is running on that node, so it is stopped there once. If the stop fails too, it is
+probed again periodically, because whatever the agent depends on may have come up since.
 
 These actions are not ordered with any others, and instances elsewhere are not notified of them. They carry the meta
 attribute `RESOLVES_NEVER_SEEN`, so that whatever they unblock is scheduled when they have completed.
@@ -20,8 +20,8 @@ from ..working_set import Node, WorkingSet
 from ..working_set.actions import find_actions, op_key
 from ..working_set.terms import OPTIONAL
 
-# The delay after the last result. If another node provides the service, the delay is also at least three times the last
-# run time.
+# The delay between the agent's last result and the next probe. If another node provides the service, the delay is also
+# at least three times the duration of the agent's last run.
 REPROBE_DELAY_S = 25
 # The meta attribute of a repeated probe: the time at which it was scheduled. Later transitions do not wait for such a
 # probe.
@@ -49,7 +49,7 @@ def _can_act(node: Node) -> bool:
 def _last_probe_time(unseen: UnseenResource) -> int:
     """Return when the agent was last run, by the DC's clock.
 
-    The node's clock may be wrong, especially after a boot, so it is only used the first time.
+    The node's clock may be wrong, especially after a boot, so it is used only until the first repeated probe.
     """
     dc_time = max((parse_score_integer(op.xml.get(RETRIED_AT) or "0") for op in unseen.operations), default=0)
     return dc_time or unseen.operations[-1].last_change or 0
@@ -60,7 +60,7 @@ def _schedule_reprobe(ws: WorkingSet, unseen: UnseenResource) -> None:
     duration_s = parse_score_integer(last_operation.xml.get("exec-time") or "0") // 1000
     delay_s = duration_s + (max(REPROBE_DELAY_S, 3 * duration_s) if unseen.is_active_elsewhere else REPROBE_DELAY_S)
     due_at = _last_probe_time(unseen) + delay_s
-    # A later time means that a clock was set back, or that an earlier DC's clock differed.
+    # A due time more than one delay ahead is ignored: a clock was set back, or an earlier DC's clock differed.
     if ws.now < due_at <= ws.now + delay_s:
         ws.request_recheck(due_at)
         return

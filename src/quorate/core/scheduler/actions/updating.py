@@ -155,10 +155,9 @@ class RelationUpdater:
         self.depth -= 1
 
     def _update(self, then: Action, origin: Action | None) -> Iterator[tuple[Action, Action | None]]:
-        """Apply the relations that lead to `then`, and yield the (action, origin) pairs to update next.
+        """Apply the relations that lead to `then`, and yield the (action, changed predecessor) pairs to update next.
 
-        `origin` is the predecessor that changed, if known. With very many relations, the other primitive predecessors
-        are skipped.
+        If `origin` is given and there are very many relations, the other primitive predecessors are skipped.
         """
         changed = 0
         previous_flags = then.flags
@@ -344,10 +343,9 @@ class RelationUpdater:
     def apply(
         self, rsc: Resource, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int
     ) -> int:
-        """Apply the relation type `kind` to `first` and `then` on behalf of `rsc` and its members, and return the
-        change bits.
+        """Apply the relation type to `first` and `then` on behalf of `rsc` and its members, and return the change bits.
 
-        `flags` are the effective flags of `first`. `mask` selects the action flags that may be affected.
+        The caller passes the effective flags of `first`. `mask` selects the action flags that may be affected.
         """
         if rsc.kind is ResourceVariant.PRIMITIVE:
             return self.apply_to_pair(first, then, flags, mask, kind)

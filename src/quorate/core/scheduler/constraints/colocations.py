@@ -74,8 +74,8 @@ def add_colocation(
 
 
 def _order_anti_colocation(ws: WorkingSet, first: Resource, first_role: Role, then: Resource, then_role: Role) -> None:
-    """Order `first` to leave a node, or its role there, before `then` takes its own, because the two must never share a
-    node.
+    """Order `first` to leave a node, or its role there, before `then` starts or takes its role on that node. The two
+    must never share a node.
     """
     leaving_tasks = ["demote"] if first_role is Role.PROMOTED else ["stop"]
     if first_role is Role.UNPROMOTED:
@@ -234,8 +234,8 @@ def with_this(rsc: Resource) -> list[Colocation]:
 
 
 def _changes_with_roles(rsc: Resource) -> bool:
-    """Return whether the colocations change during scheduling: a bundled resource inherits the bundle's when roles are
-    chosen.
+    """Return whether the resource's colocations change during scheduling, and so cannot be cached. A bundled resource
+    inherits the bundle's colocations when roles are chosen.
     """
     return rsc.top.promotable and rsc.is_bundled
 

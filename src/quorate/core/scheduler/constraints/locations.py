@@ -58,7 +58,9 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
 
 
 def unpack_update_preferences(ws: WorkingSet) -> None:
-    """Add a preference for a patched node to each service that a rolling update tests there."""
+    """During a rolling update, add a location preference for an already patched node to each service that is to be
+    tested there.
+    """
     for name, node in update_marks.preferred_nodes(ws.cib):
         rsc = find_resource(ws, name)
         if rsc is not None and node in ws.node_by_name:

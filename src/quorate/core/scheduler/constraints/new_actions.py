@@ -42,7 +42,7 @@ def new_action(ws: WorkingSet, rsc: Resource, key: str, task: str, node: Node | 
         and not action.flags & PSEUDO
         and ("interval" not in action.meta and (rsc.id, task) not in ws.extra.get("awaited", ()))
     ):
-        # An unmanaged resource is only monitored, and waited for if an action is in flight.
+        # An unmanaged resource gets only monitors, and the actions that are already in flight ("awaited").
         action.flags |= OPTIONAL
     elif not optional:
         action.flags &= ~OPTIONAL
@@ -66,8 +66,8 @@ def action_requires(rsc: Resource, task: str) -> Requires:
 
 
 def relaxed_start_requirement(ws: WorkingSet, rsc: Resource, task: str) -> str:
-    """Return "quorum" or "nothing" if the resource's own `requires` makes that enough for this action, or "" if the
-    usual permission is needed.
+    """Return "quorum" or "nothing" if the resource's `requires` meta attribute relaxes what this action needs to that
+    value. Return "" if the partition needs its usual permission to start resources.
 
     The connection to a remote node always needs the usual permission, because its former host may still be starting
     services there.

@@ -71,8 +71,8 @@ def apply_ticket(ws: WorkingSet, rsc: Resource, constraint: TicketConstraint) ->
         return
     policy = constraint.loss_policy
     if ticket.granted or not rsc.running_on:
-        # The ticket was not revoked from a running resource. It does not start, but may run unpromoted if it only needs
-        # the ticket for promotion.
+        # The ticket is in standby, or the resource is not running, so the loss policy does not apply. The resource is
+        # kept stopped, but may run unpromoted if it only needs the ticket for promotion.
         if constraint.role is not Role.PROMOTED or policy == "stop":
             _ban_from_all_nodes(ws, rsc)
     elif policy == "stop":

@@ -50,7 +50,8 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
             rsc.mark_failed()
             fence_node(ws, node, reason)
         elif node.index in ws.extra.get("awaited", ()):
-            rsc.mark_blocked()  # This includes fence devices: any node can use one, wherever it runs.
+            # Fence devices are blocked too, because any node can use a device wherever its resource runs.
+            rsc.mark_blocked()
         elif ws.fencing_enabled:
             connection = node.remote_resource
             if node.is_remote and connection is not None and not connection.failed:
@@ -105,7 +106,8 @@ def is_left_running(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 
 
 def format_release_advice(node: Node) -> str:
-    """Return a message that explains how to release the resources held by a node that left the cluster."""
+    """Return a message that explains how to unblock the resources that were running on a node when it left the cluster.
+    """
     advice = (
         f"start the cluster software there, or confirm that the machine is off (stonith_admin --confirm {node.name})"
     )
@@ -167,7 +169,7 @@ def add_node_score(rsc: Resource, node: Node, score: int) -> None:
 
 
 def hard_error_scope(rsc: Resource) -> Resource:
-    """Return the resource that an error affects if no retry can fix it: the whole clone for an anonymous instance,
+    """Return the resource to ban after an error that no retry can fix: the whole clone for an anonymous instance,
     otherwise `rsc` itself.
     """
     return rsc if rsc.unique else rsc.top

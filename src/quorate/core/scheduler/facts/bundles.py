@@ -280,9 +280,9 @@ def _create_connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, repli
     ws.have_remote_nodes = True
 
 
-# quorate cannot run the service inside a bundle while a member has an older release, or with rkt. Such a service is
-# loaded and shown, but nothing is done with it. The connection into its container is never probed, started or stopped,
-# its guest node is offline, and the container is an ordinary resource.
+# quorate cannot run the service inside a bundle while a cluster member runs an older quorate version, or if the
+# container runtime is rkt. Such a service is loaded and shown, but nothing is done with it. The connection into its
+# container is never probed, started or stopped, its guest node is offline, and the container is an ordinary resource.
 
 UNSUPPORTED_REASON = "services inside this bundle cannot run"
 

@@ -112,7 +112,7 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
         if node.is_guest:
             node.attributes["#kind"] = "container"
         elif node.is_remote and node.remote_resource is not None:
-            # Until the state of its connection is known.
+            # A remote node counts as unclean until the state of its connection is known.
             node.unclean = ws.startup_fencing and ws.fencing_enabled
 
 

@@ -25,7 +25,8 @@ def can_fence(ws: WorkingSet, node: Node | None) -> bool:
         return False
     if ws.has_quorum or ws.quorum_policy.value == "ignore":
         return True
-    # The quorate partition may have taken over a remote node by now.
+    # Without quorum, only an online cluster node may be fenced. A remote node may belong to the quorate partition by
+    # now.
     return node is not None and node.online and not node.is_remote
 
 

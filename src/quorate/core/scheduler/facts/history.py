@@ -5,15 +5,13 @@ The entries of a resource's history on a node are processed in the order in whic
 role, and a failed one may escalate the on-fail recovery (ban, stop, fencing, ...). `apply_history` then records the
 outcome in the working set.
 
-Terms:
-- unseen: a resource is unseen on a node if its agent has only failed there since the node booted (`unseen.py`).
-  `ws.extra["doubts"]` holds such histories until they are unpacked.
-- doubted: `ws.extra["doubted"]` lists resources that may be running although their history was cleared, and that await
-  a probe.
-- sought: marked as having to be probed on the node.
-- holding: a node that left the cluster while resources were running there.
-- filler: a resource that runs inside a container resource.
-- masked probe: a probe which reports that the resource cannot run on the node. That does not count as a failure.
+A resource is "unseen" on a node if its agent has only failed there since the node booted (`unseen.py`). A "filler" is a
+resource that runs inside a container resource.
+
+Keys of `ws.extra` used here:
+- "doubts": the histories of unseen resources, until they are unpacked.
+- "doubted": the resources that await a probe, because they may be running although their history was cleared.
+- "holding": the nodes that left the cluster while resources were running there.
 """
 
 from __future__ import annotations
@@ -164,7 +162,7 @@ def _unpack_resource_history(
 ) -> Resource | None:
     lock_time = parse_score_integer(element.get("shutdown-lock") or "0") if ws.shutdown_lock else 0
     if not operations and lock_time <= 0:
-        if status_marks.is_sought(element):
+        if status_marks.is_sought(element):  # the resource is marked to be probed on this node
             ws.extra.setdefault("doubted", set()).add((node.index, identifier))
             request_removed_probe(ws, node, element)
             if node.index in ws.extra.get("holding", ()):
@@ -277,6 +275,7 @@ class _HistoryReader:
         # Check successful entries too: a fail count may remain from an earlier failure.
         if op.status != EXEC_NOT_INSTALLED:
             op.expired = self._check_expiry(op)
+        # a masked probe reports that the resource cannot run on the node, which does not count as a failure
         is_masked = not rsc.is_bundled and is_masked_probe(op)
         original_rc = op.rc
         self._remap_result(op, is_masked)
@@ -547,7 +546,7 @@ class _HistoryReader:
     def _on_failure(self, op: Operation, recovery: OnFail, role_after: Role) -> None:
         ws, rsc, node = self.ws, self.rsc, self.node
         self.last_failure = op
-        # Otherwise it is merely not installed on a node where it was not meant to run.
+        # In an asymmetric cluster, "not installed" is no failure: the resource was not meant to run on that node.
         if ws.symmetric or op.rc != NOT_INSTALLED:
             self._record_failure(op)
         if self.on_fail < recovery:

@@ -152,10 +152,10 @@ def sorted_by_time(operations: list[Operation]) -> list[Operation]:
 
 
 def active_span(entries: Iterable[etree._Element]) -> tuple[int, int]:
-    """Return the positions of the sorted entries in which the resource was last started and last stopped, or -1 where
-    there is none.
+    """Return the positions, in the sorted entries, of the resource's last start and last stop, or -1 where there is
+    none.
 
-    A promotion, or a monitor that found the resource running, counts as a start that is not recorded.
+    If no start is recorded, a promotion, a demotion or a monitor that found the resource running stands in for it.
     """
     start = stop = implied_monitor = implied_clone = -1
     for position, op in enumerate(entries):
@@ -269,9 +269,11 @@ def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) 
 
 
 def _free_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
-    """Return the member of the instance that is on the node, unless that member is already active.
+    """Return the primitive with the given configured id from a clone instance that is free to take the node's history,
+    or None.
 
-    If no instance is on the node, return the member of the first inactive instance.
+    If an instance is already on the node, only that one is considered, and it is free unless the primitive is active.
+    Otherwise the first inactive instance is used.
     """
     instance_on_node = ws.extra.setdefault("instance_on", {}).get((clone.index, node.index))
     if instance_on_node is not None:

@@ -1,6 +1,7 @@
 """Interprets live migrations in the operation histories of both nodes: completed, failed or interrupted.
 
-The "departure" is the migrate_to entry on the source, and the "arrival" is the migrate_from entry on the target.
+The "departure" is the migrate_to entry on the source, and the "arrival" is the migrate_from entry on the target. A
+migration is "dangling" if the resource still has to be stopped on the source.
 """
 
 from __future__ import annotations
@@ -72,8 +73,10 @@ class MigrationReader:
         )
 
     def _arrival(self, departure: Operation, source: str, target: str) -> Operation | None:
-        """Return the target's entry for the same migration. An entry that exists before the target has reported is from
-        an earlier migration.
+        """Return the target's migrate_from entry for this migration, or None.
+
+        While the target has not reported on this migration, any such entry in its history is left over from an earlier
+        migration, and is ignored.
         """
         if _is_arriving(self.ws, self.rsc.history_id, departure):
             return None
@@ -131,7 +134,9 @@ class MigrationReader:
         if not self._is_unknown_on(target) and not self._has_newer_state(target, op, arrival):
             self._mark_running_on(target)
         elif not self._has_acted_after(source, op):
-            self.rsc.dangling.append(self.node)  # The target's state is known, or will be probed.
+            # The target has newer history, or none and will be probed. So only the stop on the source is left to
+            # schedule.
+            self.rsc.dangling.append(self.node)
 
     def on_migrate_from_failed(self, op: Operation) -> None:
         endpoints = self._record_failed_migration(op)
@@ -156,9 +161,10 @@ class MigrationReader:
         return node if node is not None and (node.online or self._is_connected(node)) else None
 
     def _is_connected(self, node: Node) -> bool:
-        """Return whether a remote or guest node is connected.
+        """Return whether a remote or guest node whose status has not been unpacked yet is connected.
 
-        Its own history is unpacked later, but that of its connection is stored with the cluster nodes.
+        Its `online` flag is not set until then. So this looks for its connection resource in the histories of the
+        online cluster nodes.
         """
         connection = node.remote_resource
         if connection is None or node.unpacked:
@@ -181,10 +187,11 @@ def _if_succeeded(entry: Operation | None) -> Operation | None:
 
 
 def _is_arriving(ws: WorkingSet, identifier: str, op: Operation) -> bool:
-    """Return whether quorate's log marks the resource as still arriving: the source has released it, and the target has
-    not reported since.
+    """Return whether the migration has left the source, and the target has not reported since. quorate records this in
+    an attribute of the target's `lrm_resource` element.
 
-    A probe during the migration found nothing on the target, and its time and call id may be the later ones.
+    The history entries alone can mislead. A probe that ran on the target during the migration found nothing, and may
+    still look newer than the migration by its time and call id.
     """
     for state in ws.cib.iterfind("status/node_state"):
         if state.get("uname") == op.xml.get("migrate_target"):

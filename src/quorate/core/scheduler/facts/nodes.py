@@ -83,7 +83,8 @@ def unpack_nodes(ws: WorkingSet, nodes: etree._Element | None) -> None:
         sets_of(ws, element, "utilization").merge(node.utilization, rule_input, ws)
 
 
-# quorate differs from Pacemaker in its connections to guests. A CIB from Pacemaker is scheduled as Pacemaker would.
+# Some scheduling, such as that of guest connections, differs between quorate and Pacemaker. A CIB from Pacemaker is
+# scheduled as Pacemaker would.
 
 DC_VERSION_PREFIX = "quorate-"  # The prefix of the dc-version option in a cluster that runs quorate.
 

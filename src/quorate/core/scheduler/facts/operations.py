@@ -288,7 +288,7 @@ class DigestMatch(enum.Enum):
 
     MATCH = 0
     RESTART = 1  # A parameter that requires a restart has changed.
-    ALL = 2  # Some parameter has changed.
+    ALL = 2
     UNKNOWN = 3  # The entry has no digest.
 
 

@@ -113,7 +113,8 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
         reconnect = parameters(ws, rsc, None).get("reconnect_interval")
         rsc.remote_reconnect_ms = max(0, parse_interval_ms(reconnect, 0) or 0)
         if reconnect is not None:
-            rsc.failure_timeout_ms = rsc.remote_reconnect_ms  # The failure prevents a new start until then.
+            # The failure prevents a new start until the reconnect interval has passed.
+            rsc.failure_timeout_ms = rsc.remote_reconnect_ms
         ws.have_remote_nodes = True
     target_role_text = meta.get("target-role")
     if target_role_text is not None and target_role_text.lower() not in ("started", "default"):

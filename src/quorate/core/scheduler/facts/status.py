@@ -3,8 +3,8 @@
 This determines whether a node is online, offline or unclean. The state of a remote or guest node follows from its
 connection, so its history is unpacked after that of the connection's host.
 
-A node is "holding" if it left the cluster while resources were running there, and "awaited" if it may also be about to
-return.
+A node is "holding" if it left the cluster while resources were running there. A holding node is also "awaited" if it
+may be about to return.
 """
 
 from __future__ import annotations
@@ -164,7 +164,7 @@ def _determine_online(ws: WorkingSet, node: Node, state: etree._Element) -> None
         node.online = False
         if in_cluster and is_controller_online:
             node.online = join == "member"
-            # Its services keep running there; Pacemaker would consider them stopped.
+            # The services of a joining node keep running there. Pacemaker would consider them stopped.
             if join == "pending" and is_quorate_cib(ws):
                 node.online = node.standby = node.pending = True
         elif in_cluster and node.expected_up:
@@ -226,8 +226,10 @@ def _has_join_timed_out(ws: WorkingSet, member_since: int) -> bool:
 
 
 def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Element]]) -> None:
-    """Unpack the histories of cluster nodes, then of remote and guest nodes that are known to be connected, and with
-    fencing the rest.
+    """Unpack the histories of all nodes.
+
+    Cluster nodes come first, then the remote and guest nodes that are known to be connected. The remaining remote and
+    guest nodes come last, if fencing is enabled or the guest is being probed.
 
     A remote node that is no longer configured is discovered through the history of its connection.
     """

@@ -45,7 +45,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
     node: Node
     operations: list[Operation]  # The failed operations on the node, oldest first, and any that are in flight.
     is_active_elsewhere: bool = msgspec.field(name="is_served")
-    managed: bool  # The resource was managed before this history was unpacked.
+    managed: bool  # Before this history was unpacked.
 
     @property
     def has_failed_stop(self) -> bool:
@@ -53,7 +53,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def cannot_stop(self) -> bool:
-        """Whether the stop has failed, or is not attempted because a member runs an earlier release."""
+        """Whether the stop has failed, or is not attempted because a cluster member runs an older quorate version."""
         is_stopping = any(op.task == "stop" and op.status == PENDING for op in self.operations)
         return not is_stopping and (self.has_failed_stop or self.is_suspended)
 
@@ -64,7 +64,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def is_suspended(self) -> bool:
-        """Whether stops and probes are suspended because a member runs an earlier release.
+        """Whether stops and probes are suspended because a cluster member runs an older quorate version.
 
         That member would take the agent's result as a sign that the resource is running.
         """

@@ -131,10 +131,10 @@ class _GraphBuilder:
             self.add_resource(child)
 
     def disable_invalid_orderings(self) -> None:
-        """Disable the orderings that could never be satisfied.
+        """Disable the two kinds of ordering that could never be satisfied.
 
-        These order a resource inside a guest before the guest's own container, or make migrations wait for each other
-        to free capacity.
+        One puts a resource inside a guest before the guest's own container. The other makes migrations wait for each
+        other to free capacity.
         """
         for action in reversed(self.ws.actions):
             for relation in action.before:

@@ -1,10 +1,11 @@
 """Detects clone instances that can never start on their assigned node and would disturb other resources forever.
 
-An instance waits forever if it is ordered after something that may not run, such as an instance of another clone that
-is banned from the node, or a resource that a ban blocks. In that case Pacemaker restarts the resources ordered after
-the clone in every transition, and places the resources colocated with the clone next to the stuck instance. quorate
-instead runs the scheduler a second time with the clone banned from such nodes, provided that the clone is active
-somewhere.
+An instance waits forever if it is ordered after something that may not run, such as another clone that is banned from
+the node. Pacemaker then restarts, in every transition, the resources that are ordered after the clone. It also places
+the resources that are colocated with the clone next to the stuck instance.
+
+quorate instead runs the scheduler a second time with the clone banned from such nodes, provided that the clone is
+active somewhere.
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ def record_score_lines(ws: WorkingSet, rsc: Resource, label: str) -> None:
 def assign(ws: WorkingSet, rsc: Resource, prefer: Node | None = None, stop_if_fail: bool = True) -> Node | None:
     """Assign a resource of any variant and return its node. A colocated group returns the node of its first member.
 
-    The node `prefer` wins if no other node has a higher score. With `stop_if_fail`, a resource that gets no node is
+    The preferred node wins if no other node has a higher score. With `stop_if_fail`, a resource that gets no node is
     stopped.
     """
     return METHODS[rsc.kind].assign(ws, rsc, prefer, stop_if_fail)

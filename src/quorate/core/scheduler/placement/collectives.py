@@ -1,7 +1,6 @@
 """Assigns groups, clones and bundles to nodes, member by member, and applies the colocations that involve them.
 
-These functions are entries of the `METHODS` dispatch table. `follow_*` applies a colocation in which the collective is
-the dependent, and `attract_to_*` one in which it is the primary.
+These functions are entries of the `METHODS` dispatch table.
 """
 
 from __future__ import annotations
@@ -62,8 +61,10 @@ def follow_with_group(
     primary: Resource,
     constraint: Colocation,
 ) -> None:
-    """Apply a colocation whose dependent is a group: to the first member if the members are colocated, otherwise (if
-    optional) to each.
+    """Apply a colocation whose dependent is a group.
+
+    If the members are colocated, it applies to the first member. Otherwise an optional colocation applies to every
+    member, and a mandatory one is ignored.
     """
     if not dependent.children:
         return

@@ -182,8 +182,8 @@ def _best_matching_score(
 def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) -> dict[int, int]:
     """Return the resource's node scores as they count for the constraint.
 
-    If the dependent is a group member other than the first, add the group's location constraints, because it follows
-    the first member.
+    A group's location constraints are applied only to its first member, which the others follow. So if the dependent is
+    a later member, they are added here.
     """
     group = rsc.parent
     if (
@@ -271,9 +271,9 @@ def add_colocated_scores(
     factor: float,
     flags: int,
 ) -> dict[int, int] | None:
-    """Return the scores in `nodes` plus those of `source` and, recursively, of the resources colocated with it.
+    """Return the given scores plus those of `source` and, recursively, of the resources colocated with it.
 
-    If `nodes` is None, start from the source's own scores. A result of None means that there is nothing to change.
+    If no scores are given, start from the source's own. A result of None means that there is nothing to change.
     """
     if source.kind is ResourceVariant.GROUP:
         return _add_group_scores(ws, source, target, nodes, constraint, factor, flags)

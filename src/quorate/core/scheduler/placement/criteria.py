@@ -266,8 +266,8 @@ def apply_fail_limits(ws: WorkingSet) -> None:
                 banned_rsc.reasons.append(Reason(Cause.FAIL_COUNT, rsc.id, node.index, -INFINITY))
 
 
-# The rest handles "unseen" resources (`facts/unseen`). The agent of such a resource has only failed on a node since
-# that node booted, and its stop fails too. That node may be the only one where the resource runs.
+# The rest handles "unseen" resources (`facts/unseen`) that cannot be stopped. The agent of such a resource has only
+# failed on a node since that node booted, so nobody knows whether it runs there. That node may have the only instance.
 #
 # Usually a daemon or a mount is not ready yet, so the agent is given time, and the resource is not started anywhere
 # meanwhile. If the agent keeps failing and another node could run the resource, the node is fenced, as after any failed

@@ -1,13 +1,16 @@
 """Keeps a service from being started or promoted while its state on another node is in doubt.
 
-A "doubt" is an unseen resource (`facts/unseen`): its agent has only failed on that node since boot, so the node may be
-running an instance that the operating system started. A transition that starts or promotes the service elsewhere is
-therefore recomputed with a "hold". The first level of hold keeps the service where it is. If it would still be started
-there, as after a failure, the second level keeps it stopped. Meanwhile the doubt is resolved by stopping the resource
-on that node, or by fencing the node if the stop has failed. The next transition has no hold.
+A resource is in doubt on a node if every call of its agent there has failed since boot. The operating system may have
+started an instance on that node, and the cluster cannot see it. Each "doubt" below is one such case, an
+`UnseenResource` from `facts/unseen`.
 
-The node is also fenced if the agent keeps failing, or if the node wants to leave the cluster, which would erase the
-record of the doubt. An instance that runs elsewhere is never stopped because of a doubt. Source:
+If a transition would start or promote the service elsewhere, it is recomputed with a hold on that operation. The first
+hold level keeps the service on its current node. If the transition would still start it there, for example after a
+failure, the second level keeps it stopped. Meanwhile the cluster resolves the doubt: it stops the resource on the node
+in doubt, or fences that node if the stop has failed. Holds do not carry over to the next transition.
+
+That node is also fenced if the agent keeps failing, or if the node wants to leave the cluster, because leaving would
+erase the record of the doubt. An instance that runs elsewhere is never stopped because of a doubt. Source:
 docs/decisions/0260-what-a-node-left-holds.md.
 """
 
@@ -26,7 +29,7 @@ from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, active_nodes
 from ..working_set import Node, OnFail, QuorumPolicy, Resource, WorkingSet
 from ..working_set.terms import Hold
 
-IN_DOUBT = "in-doubt-elsewhere"  # The reason that is recorded for the ban.
+IN_DOUBT = "in-doubt-elsewhere"
 # Maps an operation to the kind of hold that blocks it.
 _HOLD_KINDS = {"start": "start", "migrate_to": "start", "promote": "promote"}
 Holds = Mapping[tuple[str, str], Hold]  # The key is (resource ID, "start" or "promote").
@@ -67,7 +70,9 @@ def is_promotion_held(ws: WorkingSet, clone: Resource, *, is_promoted: bool) -> 
 
 
 def is_shutdown_blocked_by_doubt(ws: WorkingSet, node: Node) -> bool:
-    """Return whether the node may not leave the cluster, because it could not stop a service whose state is in doubt."""
+    """Return whether the node has failed to stop a service that may be running on it. Such a node may not leave the
+    cluster.
+    """
     return any(
         doubt.node is node and doubt.managed and doubt.cannot_stop and not node.maintenance for doubt in _doubts(ws)
     )
@@ -98,7 +103,9 @@ def _is_promotable(rsc: Resource) -> bool:
 
 
 def _has_instance_limit(ws: WorkingSet, rsc: Resource) -> bool:
-    """Return whether one more instance could be too many. That is not so for an anonymous clone that may run on every node."""
+    """Return whether one more instance could be too many. Only an anonymous clone that may run on every node has no
+    such limit.
+    """
     clone = rsc.enclosing_clone
     if clone is None or clone.unique:
         return True
@@ -162,8 +169,8 @@ def _must_fence(ws: WorkingSet, doubt: UnseenResource, doubts: list[UnseenResour
 
 
 def _keeps_quorum(ws: WorkingSet, fenced_indexes: set[int]) -> bool:
-    """Return whether the cluster can continue after fencing the nodes with these indexes. One node of a two-node
-    cluster can.
+    """Return whether the cluster can continue after fencing the nodes with these indexes. A two-node cluster can
+    continue with one node.
     """
     members = [node for node in ws.nodes if not node.is_remote_or_guest]
     if not any(node.index in fenced_indexes for node in members):

@@ -276,9 +276,9 @@ def restrict_to_matching_nodes(
     constraint: Colocation,
     values: dict[str | None, int],
 ) -> None:
-    """Ban the dependent from every node whose colocation attribute is not a key of `values`.
+    """Ban the dependent from every node whose value of the colocation attribute is not in the given mapping.
 
-    On the other nodes, add the corresponding value, which is the primary's score there.
+    On the other nodes, add the score from the mapping, which is the primary's score there.
     """
     allowed = dependent.allowed
     for index in allowed:

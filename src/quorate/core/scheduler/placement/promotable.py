@@ -91,8 +91,8 @@ def _is_score_trusted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 
 
 def _anonymous_siblings(ws: WorkingSet, rsc: Resource) -> tuple[dict[int, Resource], set[int]]:
-    """Return, for the anonymous instances equivalent to `rsc`, the active one by node index, and the nodes where their
-    state is known.
+    """Return two facts about the anonymous instances that are equivalent to `rsc`: the active instance on each node, by
+    node index, and the indexes of the nodes where their state is known.
     """
     clone, name = rsc.top, strip_instance(rsc.id)
     cache: dict[tuple[int, str], tuple[dict[int, Resource], set[int]]] = ws.extra.setdefault("anonymous", {})
@@ -123,7 +123,9 @@ def _clone_info(clone: Resource) -> CloneInfo:
 
 
 def _highest_role(rsc: Resource, current: bool) -> Role:
-    """Return the highest current role (if `current`) or next role among the resource's primitives."""
+    """Return the highest role among the resource's primitives, comparing either their current roles or their next
+    roles.
+    """
     return max((part.role if current else part.next_role for part in _primitives(rsc)), default=Role.UNKNOWN)
 
 

@@ -107,7 +107,9 @@ def colocated_resources(
 
 
 def _add_needs(rsc: Resource, colocated: list[Resource], needs: dict[str, int]) -> None:
-    """Add to `needs` the capacity that `rsc` will use on one node. Skip the members that are in `colocated` themselves."""
+    """Add the capacity that `rsc` will use on one node to `needs`. Skip members that are listed in `colocated`
+    themselves.
+    """
     if not rsc.provisional:
         return
     if rsc.kind is ResourceVariant.PRIMITIVE:

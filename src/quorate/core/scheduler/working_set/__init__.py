@@ -50,7 +50,7 @@ class OperationSettings(msgspec.Struct, kw_only=True):
     meta: dict[str, str] = msgspec.field(default_factory=dict)
     timeout_ms: int = DEFAULT_TIMEOUT_MS
     on_fail: OnFail = OnFail.RESTART
-    on_fail_set: bool = False  # `on-fail` is configured explicitly.
+    on_fail_set: bool = False
     role_after_failure: Role = Role.STARTED
     extra: dict[str, str] = msgspec.field(default_factory=dict)  # parameters for this operation only
 
@@ -67,7 +67,7 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
     online: bool = False
     unclean: bool = False  # Must be fenced before any resource that it may be running can move.
     exclusive: bool = False  # A bundle node, which runs only the bundled resource.
-    unseen: bool = True  # The status section has no entry for the node.
+    unseen: bool = True
     pending: bool = False  # The node is joining the cluster.
     shutdown: bool = False  # The node has requested a shutdown.
     expected_up: bool = False  # The status section expects the node to be a member.
@@ -77,7 +77,7 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
         default=False, name="is_updated"
     )  # A rolling update has put the node in standby.
     maintenance: bool = False
-    unpacked: bool = False  # The node's resource history has been unpacked.
+    unpacked: bool = False
     is_dc: bool = False
     discovery_enabled: bool = True  # resource-discovery-enabled attribute of remote nodes
     remote_was_fenced: bool = False
@@ -187,7 +187,7 @@ class BundleInfo(msgspec.Struct, eq=False, kw_only=True):
         # True if the containers run `quorate remote`, quorate's remote-node daemon.
         default=False,
         name="has_our_daemon",
-    )  # The containers run `quorate remote`.
+    )
     add_host: bool = True
     ports: list[dict[str, str]] = msgspec.field(default_factory=list)
     mounts: list[dict[str, str]] = msgspec.field(default_factory=list)
@@ -248,7 +248,7 @@ class Resource(msgspec.Struct, eq=False):
     configured: list[ConfiguredOperation] = msgspec.field(default_factory=list)
     clone: CloneInfo | None = None
     bundle: BundleInfo | None = None
-    number: int = -1  # instance number of a clone's child
+    number: int = -1  # Set for a clone's child.
 
     # options
     priority: int = 0
@@ -284,7 +284,7 @@ class Resource(msgspec.Struct, eq=False):
     # With `multiple-active=stop_unexpected`, only the instances on other nodes than the assigned one are stopped.
     stop_unexpected: bool = False
     use_container_ip: bool = False  # Set for the container resource of a bundle's replica.
-    reload: bool = False  # A reload is scheduled.
+    reload: bool = False
 
     # status
     role: Role = Role.STOPPED
@@ -336,8 +336,9 @@ class Resource(msgspec.Struct, eq=False):
     merging: bool = False  # Guards against recursion while colocated scores are merged.
     assigned: Node | None = None
     assigned_score: int = 0
-    sort_index: int = 0  # A clone instance's rank for promotion.
-    counts: dict[int, int] = msgspec.field(default_factory=dict)  # clone: instances per node while assigning
+    sort_index: int = 0  # Set for an instance of a promotable clone.
+    # Kept for a clone while its instances are assigned.
+    counts: dict[int, int] = msgspec.field(default_factory=dict)
     actions: list[Action] = msgspec.field(default_factory=list)
     action_by_key: dict[str, list[Action]] = msgspec.field(default_factory=dict)
     actions_by_task: dict[str, list[Action]] = msgspec.field(default_factory=dict)
@@ -501,8 +502,8 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     holds: Mapping[tuple[str, str], Hold] = msgspec.field(default_factory=dict)
 
     def request_recheck(self, at: int | None) -> None:
-        """Request another scheduler run at wall-clock second `at`, when the result may change. The earliest future time
-        wins.
+        """Request another scheduler run at the given wall-clock second, when the result may change. The earliest future
+        time wins.
         """
         if at is not None and at > self.now and (self.recheck_at is None or at < self.recheck_at):
             self.recheck_at = at

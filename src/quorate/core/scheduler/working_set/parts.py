@@ -181,9 +181,7 @@ class VariantMethods(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
     internal_constraints: Callable[[WorkingSet, Resource], None]
     assign: Callable[[WorkingSet, Resource, Node | None, bool], Node | None]
-    # Applies a colocation in which this variant is the dependent.
     follow: Callable[[WorkingSet, Resource, Resource, Colocation], None]
-    # Applies a colocation in which this variant is the primary.
     attract: Callable[[WorkingSet, Resource, Resource, Colocation], None]
     create_actions: Callable[[WorkingSet, Resource], None]
     action_flags: Callable[[Resource, Action, Node | None], int]

@@ -30,12 +30,12 @@ class Role(enum.IntEnum):
 
 
 ROLE_TEXT = ("Unknown", "Stopped", "Started", "Unpromoted", "Promoted")
+# Maps a task to the pseudo-action that follows when all members of a collective have completed it.
 DONE_TASK = {
     "start": "running",
     "stop": "stopped",
     "promote": "promoted",
     "demote": "demoted",
-    # For each task, the pseudo-action that marks that all members of a group, clone or bundle have completed it.
 }
 
 
@@ -99,14 +99,15 @@ RUNNABLE: Final = 2
 OPTIONAL: Final = 4
 ALWAYS_IN_GRAPH: Final = 8  # It goes into the graph even if it is optional.
 MIGRATABLE: Final = 0x10
-MIGRATION_ABORT: Final = 0x20  # The stop on the source of a completed migration. It implies no start.
+# Stops what a completed live migration has left on its source node. No start follows.
+MIGRATION_ABORT: Final = 0x20
 MIN_RUNNABLE: Final = 0x40  # It is runnable only if enough of its predecessors are.
 ON_DC: Final = 0x100  # The DC executes it, so its node need not be online.
 RESCHEDULE: Final = 0x200  # A recurring operation that must be scheduled again.
-ADDED: Final = 0x1000  # It has been added to the graph.
+ADDED: Final = 0x1000
 
-# Flags of an ordering between a `first` and a `then` action. "X implies Y" means that Y is required if X is. "Graphed"
-# means that Y is only added to the graph.
+# Flags of an ordering between a `first` and a `then` action. X_IMPLIES_Y means that if action X is required, so is
+# action Y. With the suffix _GRAPHED, Y is added to the graph but does not become required.
 ORDERED: Final = 1
 FIRST_IMPLIES_THEN: Final = 2
 THEN_IMPLIES_FIRST: Final = 4
@@ -131,17 +132,18 @@ UNMIGRATABLE_THEN_BLOCKS: Final = 0x8000
 MIN_RUNNABLE_FIRST: Final = 0x10000
 THEN_CANCELS_FIRST: Final = 0x20000  # If `then` is required, `first` becomes optional.
 SERIALIZE: Final = 0x40000  # The ordering comes from a constraint with `kind="Serialize"`.
-# If `first` is unrunnable, `then` becomes a real action instead of part of a live migration.
+# `first` is a live migration step. If it is unrunnable, the migration cannot replace `then`, so `then` must really be
+# executed.
 IF_FIRST_UNMIGRATABLE: Final = 0x80000
 # The ordering is ignored if the first action is part of a live migration.
 UNLESS_FIRST_MIGRATES: Final = 0x100000
 
 
 class Hold(enum.IntEnum):
-    """How strictly a start or promotion is blocked while the service's state on another node is in doubt.
+    """How strictly a service's start or promotion is blocked while another node may be running it unnoticed.
 
-    The state is in doubt if the agent has only failed on that node since boot, so that an instance may be running there
-    unnoticed. See `placement/doubts`.
+    A node is suspected of that if every call of the service's agent there has failed since boot. See
+    `placement/doubts`.
     """
 
     NONE = 0

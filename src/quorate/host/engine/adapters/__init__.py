@@ -29,7 +29,7 @@ class Link(Protocol):
     name: str
     number: int
     kind: str
-    dropped: int  # the number of outgoing packets that were dropped locally
+    dropped: int  # outgoing packets that were dropped locally
 
     def open(self) -> None:
         """Open the link. Raises LinkError."""
@@ -61,7 +61,7 @@ class Link(Protocol):
         """
 
     def settle(self) -> None:
-        """Finish a settings change: stop accepting what only the old settings allowed."""
+        """Stop accepting what only the old settings allowed."""
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` packets with their sender's address. Raises OSError when the device is gone."""

@@ -46,7 +46,7 @@ class LinkMonitor:
     def faults(self, now: int) -> list[group.Diagnosis]:
         """Return the faults of this node's NICs. A lasting fault is reported again periodically.
 
-        Two nodes use these reports to decide which of them fences first.
+        When two nodes lose contact, they use these reports to decide which of them fences first.
         """
         diagnoses = []
         for link, cause in self._carriers.faults(now):

@@ -190,7 +190,7 @@ class SerialLink:
         return True
 
     def settle(self) -> None:
-        """Finish a settings change. A serial link keeps nothing of the old settings, so there is nothing to do."""
+        """Do nothing, because a serial link keeps nothing of the old settings."""
         pass
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:

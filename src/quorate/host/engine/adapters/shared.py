@@ -46,7 +46,7 @@ class SharedLink(UdpLink):
         self._ttl = ttl
         self._group_socket: socket.socket | None = None
         self._epoll: select.epoll | None = None
-        self._is_stale = False  # a send has failed, so the sockets must be set up again
+        self._is_stale = False  # set after a failed send
 
     def open(self) -> None:
         """Open the sockets. Raises LinkError with a message for the operator."""
@@ -144,7 +144,6 @@ class SharedLink(UdpLink):
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         """Send the datagrams once to the group if they are for all peers, and otherwise to each peer."""
-        # `_ways` has the destination addresses of every peer
         if self._socket is None or self._ways.keys() != frozenset(peers):
             return super().send(peers, datagrams, priority)
         try:

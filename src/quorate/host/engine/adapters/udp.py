@@ -98,7 +98,7 @@ class UdpLink:
         self.number = number
         self._node = node
         self._port = port
-        self._own = addresses[node]  # this node's address
+        self._own = addresses[node]
         self._peers = {peer: (address, port) for peer, address in addresses.items() if peer != node}
         self._senders = {address: peer for peer, (address, _) in self._peers.items()}
         # by peer: the current (address, port), then previous ones

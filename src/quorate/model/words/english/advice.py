@@ -7,6 +7,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "one-node": "there is only one node, so nothing can fail over",
     "add-nodes": "add the others under [[nodes]]",
+    # a "path" is a heartbeat link
     "one-path": "there is only one heartbeat link, so one cable fault can split the cluster",
     "add-path": "add a second [[links]] over another NIC and switch, or a serial cable, on all nodes",
     "addresses-crossed": "the addresses of {node} on {first} and {second} are each in the network of the other link",
@@ -27,7 +28,7 @@ SENTENCES: Mapping[str, str] = {
         "node fenced"
     ),
     "longer-grace": "use {grace_ms} or more",
-    "bound-to-device": (
+    "bound-to-device": (  # A constraint ties a service to a fence device.
         "{service} runs only where or after the fence device {device} runs: when the device does not answer, "
         "{service} is stopped"
     ),
@@ -37,7 +38,7 @@ SENTENCES: Mapping[str, str] = {
         "it may start on the empty directory"
     ),
     "start-disk-first": "Mount it first",
-    "data-stays": (
+    "data-stays": (  # A database keeps its data on each node's local disk.
         "{service} is a database, and its data does not move with it: each node has its own files, so after a "
         "failover it serves different data"
     ),

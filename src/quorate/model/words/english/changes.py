@@ -17,6 +17,7 @@ SENTENCES: Mapping[str, str] = {
     "did-you-mean": "did you mean {name}?",
     "there-are": "there are {names:row}",
     "there-is-none": "there are none",
+    # the name is invalid
     "no-name": "{name!r} is not a valid name; use letters, digits, _ - and . , at most 64",
     "name-taken": "there is {what:an} {name} already; choose another name, or change that one",
     "no-network": "there is no link over a network that could reach {node}; add one first: quorate link add NAME NODE=ADDRESS ...",
@@ -27,14 +28,16 @@ SENTENCES: Mapping[str, str] = {
     "address-taken": "{address} is the address of {owner} on link {link}; give {node} its own",
     "last-node": "{node} is the last node; to remove the cluster, run `quorate stop` and delete its directories",
     "only-link": "{link} is the only link: the nodes would lose each other; add another one first",
+    # this and the next: the command names nothing to change
     "say-what-of-link": "specify what to change: quorate link change {link} NODE=ADDRESS ... or port=NUMBER",
     "say-what-of-arbiter": "specify what to change: quorate arbiter change {arbiter} KEY=VALUE ...",
     # The four fragments after this message are inserted into it as {how}.
     "not-set-so": "{name} cannot be set this way; {how}",
     "by-engine": "`quorate engine heartbeat` or `quorate engine corosync` changes it",
     "by-command": "`{command}` changes them",
-    "for-life": "the name of a cluster cannot be changed",
+    "for-life": "the name of a cluster cannot be changed",  # the name is permanent
     "write-votes": "write votes.NODE=NUMBER",
+    # a node-local setting
     "of-machine": "{name} is a per-node setting; set it in the node's quorate.toml and restart the node",
     # The effects of a change, one per line.
     "node-added": "node {node} is added (id {id}): {places:row}",
@@ -43,6 +46,7 @@ SENTENCES: Mapping[str, str] = {
     "node-renamed": "node {former} is renamed to {name}",
     "node-votes": "votes of {node}: {former} -> {votes}",
     "value": "{name}: {former} -> {value}",
+    # {ends} are the address or device of each node
     "link-added": "link {link} is added ({kind}): {ends:row}",
     "link-value": "link {link}, {name}: {former} -> {value}",
     "link-removed": "link {link} is removed",
@@ -55,6 +59,7 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-removed": "arbiter {arbiter} is removed",
     "quorum-lost": "the nodes that are up would have {votes} of {total} votes, and {needed} are needed",
     "votes": "votes: {total}, of which {needed} are needed; {who}",
+    # {before} of {of} votes were needed before the change
     "votes-before": "votes: {total}, of which {needed} are needed (before: {before} of {of}); {who}",
     # Inserted into "votes" and "votes-before" as {who}.
     "no-other": "there is no other node to fail over to",

@@ -1,9 +1,11 @@
 """Descriptions of the cluster's state, its problems and its incidents, for the status summary and the console.
 
 `core/doctor` creates most of them. {name} and {names} are resources, and {node} and {nodes} are nodes. {others} are
-further nodes or resources. A key with "twice" is about a resource that runs on several nodes although it must run on
-one. An arbiter is a third party, such as a lock service, that helps to decide which partition may continue. A promise
-is a node's guarantee to self-fence within a stated time when it is cut off.
+further nodes or resources. {runs} says that all services are running, if they are.
+
+A key with "twice" is about a resource that runs on several nodes although it must run on one. An arbiter is a third
+party, such as a lock service, that helps to decide which partition may continue. A promise is a node's guarantee to
+self-fence within a stated time when it is cut off.
 
 Some entries are fragments that are inserted into other messages. The messages have no final full stop. Format specs
 such as {names:several} or {names:is|are} are explained in `model.words`.
@@ -19,6 +21,7 @@ SENTENCES: Mapping[str, str] = {
     "found-twice": "{name} runs on {nodes:listed} at once, but it must run only once: its data may be damaged",
     "no-quorum": "This partition has no quorum and starts nothing",
     "quorum-ignored": "This partition has no quorum and continues anyway (no-quorum-policy)",
+    # the cluster schedules no actions
     "stands-still": "The cluster does not start, move or recover anything. Running services keep running",
     "scheduler-fails": "The scheduler is failing on {node}",
     "stopped-all": "All services are stopped, because stop-all-resources is set",
@@ -27,7 +30,7 @@ SENTENCES: Mapping[str, str] = {
     "down-part": "{name} is down: {part} does not run on any node",
     "down-lost": "{nodes:several} {nodes:is|are} lost, and {names:several} {names:is|are} down",
     "down-here": "{names:several} {names:does|do} not run in this partition",
-    "down-unseen": (
+    "down-unseen": (  # the services' state on a lost node is unknown
         "{nodes:several} {nodes:is|are} lost{fails}. It is unknown whether {names:several} still {names:runs|run} "
         "there{waits}"
     ),
@@ -39,7 +42,7 @@ SENTENCES: Mapping[str, str] = {
         "{names:several} {names:is|are} blocked: the cluster takes no further action on {names:it|them}, and "
         "{names:it|they} may still run"
     ),
-    "at-work": "{names:several} {names:is|are} being {work}",
+    "at-work": "{names:several} {names:is|are} being {work}",  # an action is in progress
     # Inserted into "at-work" as {work}.
     "work-start": "started",
     "work-look": "probed on the nodes. Whatever is not running is then started",
@@ -51,7 +54,7 @@ SENTENCES: Mapping[str, str] = {
     "lost": "{nodes:several} {nodes:is|are} lost{runs}",
     "down-fencing": "{nodes:several} {nodes:is|are} lost and {nodes:is|are} being fenced. After that, {names:several} {names:is|are} "
     "started elsewhere",
-    "down-asked": (
+    "down-asked": (  # the operator must decide about the failover
         "{names:several} {names:waits|wait} for your decision: {nodes:several} {nodes:is|are} lost, and it is "
         "unknown whether {names:it still runs|they still run} there"
     ),
@@ -60,7 +63,7 @@ SENTENCES: Mapping[str, str] = {
     "if-unwanted": "If that is no longer wanted (the service may then move at once):",
     # the remedy for "stuck"
     "end-it": "Check what still runs there and stop it by hand, then run `crm resource cleanup {name}`",
-    "ended-twice": (
+    "ended-twice": (  # remedy when the cluster stops the extra instances itself
         "The cluster now {ends}. If the data matters, keep {name} stopped: `crm resource stop {name}`. Stop any "
         "remaining instance by hand, check the data, then `crm resource start {name}`"
     ),
@@ -70,17 +73,19 @@ SENTENCES: Mapping[str, str] = {
     "unmanaged-twice": (
         "The cluster takes no action, because {name} is not managed: stop one instance by hand, then check the data"
     ),
+    # remedy when multiple-active leaves them running
     "left-twice": "The cluster takes no action (multiple-active): stop one instance by hand, then check the data",
     # this and the next two are remedies for an offline node
     "bring-back": "Power on {nodes:several}, or start quorate there",
-    "bring-back-left": (
+    "bring-back-left": (  # the node has left the cluster
         "{nodes:It has|They have} left the cluster and not rejoined. If the maintenance is finished, start "
         "{nodes:it|them} again. If a start has failed, `quorate doctor` there says why"
     ),
-    "bring-back-seen": (
+    "bring-back-seen": (  # a node that starts might fence this one
         "First check that the network of {node} works: a node that starts and does not see {node} may fence it. "
         "Then power on {nodes:several}, or start quorate there"
     ),
+    # remedy for a failure on one node
     "mend-there": "Fix the cause there and run `crm resource cleanup {name}`; the service may then move at once",
     "next-none-fenced": "No node can be fenced: {devices:several} {devices:does|do} not run. If {nodes:several} {nodes:is|are} lost, "
     "{nodes:its|their} services stay down",
@@ -89,9 +94,10 @@ SENTENCES: Mapping[str, str] = {
     "nothing-unfenced": (  # a new cluster that has neither services nor a fence device
         "No services are configured yet. Configure a fence device first: without one, no service starts"
     ),
+    # some members of the resource are stopped on purpose
     "in-part": "{name} runs without {parts:listed}, which an administrator has stopped",
     "failed-before": "{runs}{names:several} {names:has|have} failed before, on {nodes:several}{barred}",
-    "more-time": (
+    "more-time": (  # remedy for a start that timed out
         "If it only needs more time, give its start a longer timeout (`quorate doctor` there shows how), and clean "
         "up the failure"
     ),
@@ -123,16 +129,18 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-promotion-score": "Its agent has given no node a promotion score; see the nodes' logs for the reason",
     "promotion-refused": "Its agent says that no node may be promoted; see the nodes' logs for the reason",
+    # the remaining nodes are off
     "not-tried": "No failure is known on {nodes:several}, which {nodes:is|are} off",
     "forbidden": "Constraints, failures or the state of the nodes prevent it from running on any node",
     "question": "A question about {nodes:several} is waiting for an answer",
+    # maintenance mode
     "unwatched": "The cluster is in maintenance: it does not start, stop or monitor anything",
     "perhaps-twice": (
         "It is unknown whether {names:several} also {names:runs|run} on {nodes:several}: {names:its monitor "
         "fails|their monitors fail} there{why}"
     ),
     "as-answered": " ({reason})",  # inserted into "perhaps-twice" as {why}
-    "look-for-second": (
+    "look-for-second": (  # the remedy for "perhaps-twice"
         "Log in to {nodes:several} and check whether {names:several} {names:runs|run} there. If so, stop "
         "{names:it|them} there{here} and check the data. Fix what makes the monitor fail there, then `crm resource "
         "cleanup {name}`"
@@ -145,12 +153,14 @@ SENTENCES: Mapping[str, str] = {
     ),
     "next-unfenced": "{nodes:several} cannot be fenced: {devices:several} {devices:does|do} not run. If {nodes:any} is lost, its "
     "services stay down",
+    # fencing has not succeeded since its last failure
     "next-untried": "The last fencing of {nodes:several} failed. If {nodes:any} is lost, its services may stay down",
     "fencing-doubtful": (
         "{runs}The last fencing of {nodes:several} failed, and none has succeeded since. If {nodes:any} is lost, "
         "its services may stay down"
     ),
     "next-alone": "{names:several} {names:runs|run} on {node} alone: {others:several} {others:is|are} not in the cluster",
+    # the other nodes are in standby or maintenance
     "next-resting": "{names:several} {names:runs|run} on {node} alone: {others:several} {others:is|are} {how}",
     # Inserted into "next-resting" as {how}.
     "in-standby": "in standby",
@@ -161,6 +171,7 @@ SENTENCES: Mapping[str, str] = {
         "{others:several}"
     ),
     "needed-by": " (which {names:several} {names:needs|need})",  # inserted into "next-failed" as {needed}
+    # anti-colocation
     "next-apart": "{names:several} must not run on the same node as {others:several}, and no other node is free. If a node is lost, "
     "{names:several} may stop",
     "next-unready": (
@@ -172,6 +183,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "next-unhealthy": "{names:several} can run only on {nodes:several}: {others:several} {others:is|are} not healthy",
     "next-configured": "{names:several} can run only on {nodes:several}, as configured",
+    # too little memory
     "next-crowded": "If {lost} is lost, {node} needs {needs} GiB of memory and has {has}: {names:several} {names:starts|start} there",
     "unmanaged": (
         "{names:several} {names:is|are} not managed: the cluster does not restart {names:it|them} after a failure"
@@ -180,7 +192,7 @@ SENTENCES: Mapping[str, str] = {
     "all-run": "All services are running. ",
     "and-all-run-once": ". All services are running, but none can fail over until that is resolved",
     "and-all-run": ". All services are running",
-    "partly": "{names:several} {names:does|do} not run everywhere",
+    "partly": "{names:several} {names:does|do} not run everywhere",  # some instances are not running
     "links-down": "{runs}{where}",  # {where} is "link-silent" or "links-silent"
     "link-silent": "{nodes:several} {nodes:is|are} unreachable on link {link}{risk}",
     "links-silent": "{count} heartbeat links are down: {paths:several}",
@@ -189,12 +201,13 @@ SENTENCES: Mapping[str, str] = {
     "arbiter": "{runs}The arbiter {names:several} {names:does|do} not answer{risk}",
     # inserted into "arbiter" as {risk}
     "arbiter-needed": ". If a node is lost before it does, the cluster may lose quorum and stop all services",
-    "off": "{runs}{nodes:several} {nodes:is|are} not in the cluster",
+    "off": "{runs}{nodes:several} {nodes:is|are} not in the cluster",  # nodes are offline
     "update": "{what}",  # {what} describes a rolling update
     "warned": "All services are running. {first:begun}",  # {first} is the first of the warnings
     "nothing": "The cluster is running. No services are configured yet",
+    # all services are disabled
     "none-wanted": "{names:several} {names:is|are} stopped on purpose. No other service is meant to run",
-    "well": (
+    "well": (  # the cluster is healthy
         "All is well: {services} {services:service is running|services are running}, {nodes} {nodes:node is|nodes "
         "are} online"
     ),
@@ -235,7 +248,7 @@ SENTENCES: Mapping[str, str] = {
     "mark-now": "{by} approved the failover of the services of {node}",
     "mark-no": "{by} declined the failover of the services of {node}",
     "mark-expired": "The promise of {node} has expired: it has stopped its services or self-fenced",
-    "mark-lapsed": "{node} is assumed to be off. It was not fenced",
+    "mark-lapsed": "{node} is assumed to be off. It was not fenced",  # the wait for self-fencing is over
     "mark-failure": "{operation} of {resource} failed: {reason}",
     "mark-start": "{resource} was started",
     "mark-stop": "{resource} was stopped",
@@ -247,9 +260,10 @@ SENTENCES: Mapping[str, str] = {
     "why-will-start": "{name} does not run yet. The cluster starts it on {nodes:listed}",
     "why-stays": "{name} runs on {nodes:listed} and stays there",
     "why-moves": "{name} runs on {nodes:listed} and moves to {others:listed}",
+    # the resource will be stopped
     "why-ends": "{name} runs on {nodes:listed}, and the cluster will stop it",
     "why-lost": "{name} was on {nodes:listed}, and it is unknown whether it still runs there",
-    "why-lost-moves": (
+    "why-lost-moves": (  # its node is lost, and it will fail over
         "{name} was on {nodes:listed}, and it is unknown whether it still runs there. When that is resolved, it "
         "starts on {others:listed}"
     ),

@@ -13,10 +13,11 @@ SENTENCES: Mapping[str, str] = {
     # Settings that Corosync does not support.
     "no-serial": 'Corosync has no serial links: remove {links:row}, or use engine = "heartbeat"',
     "no-udp": "Corosync needs at least one udp link: add one under [[links]]",
-    "no-first-link": (
+    "no-first-link": (  # link 0 is missing
         "Corosync cannot start without its link 0: keep the link with number 0, and give it other addresses if need be"
     ),
     "link-number": "Corosync numbers its links 0 to {most}: give link {link} a free number in this range",
+    # two_node with a node that has no vote
     "votes-of-two": "two_node needs one vote for each node: correct votes",
     "link-moved": (
         "Corosync cannot give link {links:row} other addresses or another port while no other link carries the cluster; add a link "
@@ -29,6 +30,7 @@ SENTENCES: Mapping[str, str] = {
     "no-entry": "{line!r} is neither KEY: VALUE nor a section",
     "open-section": "section {section} is not closed",
     "no-utf8": "this is UTF-16, which Corosync cannot read",
+    # invisible characters
     "unseen": "this line contains {characters:row}, which Corosync treats as a letter",
     "marked": "it begins with a byte order mark, so Corosync does not recognize the line",
     # Problems with a value. Each follows the name of its key.
@@ -50,11 +52,11 @@ SENTENCES: Mapping[str, str] = {
         "Corosync does not start with a token of {token} ms: it would retransmit it after {retransmit_ms} ms, and "
         "requires {least} ms or more"
     ),
-    "link-shaky": (
+    "link-shaky": (  # the ping timeout is too short
         "one lost packet is enough to take link {link} down: Corosync waits {timeout_ms} ms for an answer, and "
         "pings every {interval_ms} ms"
     ),
-    "takeover-late": (
+    "takeover-late": (  # link failover is too slow
         "if a link fails, a healthy node can be lost although another link works: Corosync needs up to {needed_ms} ms to use the other "
         "one, and a peer is lost after {together_ms} ms"
     ),
@@ -114,7 +116,7 @@ SENTENCES: Mapping[str, str] = {
     "remove-links": "remove {links:row} from quorate.toml",
     "write-port": "write mcastport: {port}",
     "write-provider": "write corosync_votequorum",
-    "close-key": "chmod 0400 it, and make a new key",
+    "close-key": "chmod 0400 it, and make a new key",  # remedy for "key-open"
     "own-key": "chown it to root",
     "make-key": "use corosync-keygen",
 }

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "outside": "{module} does not confine {names:listed}: {why}",
+    "outside": "{module} does not confine {names:listed}: {why}",  # processes run unconfined
     # This and the following reasons are inserted into "outside" as {why}. Each is followed by its remedy.
     "is-off": "confinement is disabled",
     "switch-on": "enable it",

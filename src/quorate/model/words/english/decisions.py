@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "deliberates": "continues briefly, starts nothing",
+    "deliberates": "continues briefly, starts nothing",  # the partition is waiting for a decision
     "takes-over": "fences, then fails over",
     "fences": "fences",
     "keeps": "keeps its services, no failover",

@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "make-it-possible": "fix what prevents the check",
+    "make-it-possible": "fix what prevents the check",  # remedy when a check cannot be run
     "virtual-mac": "{address} is answered by a VRRP virtual MAC, which two holders would share",
     "ask-nodes": "ask each node itself: add a command for `addresses`",
+    # an unknown machine holds the address
     "stranger-holds": "{address} is answered by {macs:row}, which is not the MAC of any node",
     "find-stranger": "find that machine: it uses the cluster's address, or the node's `macs` are incomplete",
     "nobody-holds": "no node holds {address}",
@@ -27,7 +28,7 @@ SENTENCES: Mapping[str, str] = {
     "two-dcs": "{nodes:and} each claim to be the DC: the cluster is partitioned",
     "stop-part-without-quorum": "check which partition has quorum, and stop the other",
     "names-dc": "{node} names {dc}",
-    "dc-unclear": "the nodes name different DCs: {said:row}",
+    "dc-unclear": "the nodes name different DCs: {said:row}",  # {said} is a list of "names-dc" entries
     "wait-for-dc": "wait a moment; if it persists, check the network between the nodes",
     "two-lock-holders": "{nodes:and} both claim to hold the lock {lock}",
     "ask-lock": "stop one of them now; ask the lock service which one holds it",
@@ -49,7 +50,7 @@ SENTENCES: Mapping[str, str] = {
     "list-node-once": "list each node once",
     "list-once": "list it once",
     "no-address": "{value!r} is not an IP address",
-    "without-prefix": "write it without a prefix length",
+    "without-prefix": "write it without a prefix length",  # this and the next are remedies for "no-address"
     "write-address": "write an address, not a name",
     "no-node": "there is no node {node}",
     "name-node": "name one of [[nodes]]",

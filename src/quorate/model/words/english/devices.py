@@ -18,13 +18,15 @@ SENTENCES: Mapping[str, str] = {
     "let-run": "let another node run the device that fences {node}",
     "no-level": "none of its fencing levels can work (a device is missing, or cannot fence it)",
     "name-in-levels": "name devices that can power off {node} in its levels",
+    # the level is skipped
     "level-passed": "{level}: {device} is not an enabled fence device, so this level is skipped",
     "level-index": "{level}: index={index} must be 1 to {most}",
     "level-pattern": "{level}: target-pattern={pattern} is not a regular expression: {error}",
     "level-fails": "{device} is in a fencing level of {node} and does not have it in pcmk_host_list or pcmk_host_map, so this level fails",
+    # these devices cannot stop the node
     "ends-nobody": "{devices:row} can confirm a fencing, but does not stop the node",
     "give-one-that-ends": "give {node} a device that powers it off",
-    "of-device": "{device}: {what}",
+    "of-device": "{device}: {what}",  # prefixes a problem with its device
     "letter-unread": (  # an agent that writes a poison pill ("letter") that nothing reads
         "{agent} writes to a disk that only an SBD daemon reads, and none belongs to this cluster. The node would "
         "keep running, so the device is not used; use stonith:fence_quorate_disk with an arbiter of kind disk "
@@ -41,6 +43,7 @@ SENTENCES: Mapping[str, str] = {
     "only-test": (
         "{agent} is for tests and powers nothing off, so it is not used; use another agent (crm ra list stonith)"
     ),
+    # an unsupported agent
     "not-run": "stonith:{agent} is not supported, so it cannot fence any node; use a fence agent (fence_*)",
     "only-crash": (
         "{agent} only detects that a kernel has crashed; add a device that also stops a hung node, in a later "

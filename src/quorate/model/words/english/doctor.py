@@ -21,7 +21,7 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "correct": "Correct it",
-    "leave-to-root": "Make it writable only by root",
+    "leave-to-root": "Make it writable only by root",  # remedy for a file that other users can write
     "install-it": "Install it",
     "as-told": "{text:begun}",  # another component's message, capitalized
     # Locations of findings.
@@ -48,10 +48,10 @@ SENTENCES: Mapping[str, str] = {
         ". Your arbiter and watchdogs can replace a fence device: in that case run `crm configure property "
         "stonith-enabled=false`"
     ),
-    "say-have-watchdog": (
+    "say-have-watchdog": (  # remedy: set have-watchdog
         "stonith-watchdog-timeout is set: it takes effect when have-watchdog says that every node has a watchdog"
     ),
-    "name-and-say-have-watchdog": (
+    "name-and-say-have-watchdog": (  # remedy: also name the watchdog in quorate.toml
         "stonith-watchdog-timeout is set: it takes effect when have-watchdog says that every node has a watchdog, "
         "and quorate.toml must name the watchdog on each of them"
     ),
@@ -82,7 +82,7 @@ SENTENCES: Mapping[str, str] = {
         "{device} ({agent}) controls one machine and is configured for {nodes:listed}: it may be used to fence "
         "another node, which is then wrongly assumed to be off"
     ),
-    "device-for-anybody": (
+    "device-for-anybody": (  # the device does not name its node
         "{device} ({agent}) controls one machine and does not say which: it may be used to fence another node, "
         "which is then wrongly assumed to be off"
     ),
@@ -154,7 +154,7 @@ SENTENCES: Mapping[str, str] = {
     "policy-overrides-arbiter": (  # This and the following entries are about quorum, arbiters and links.
         "no-quorum-policy={policy} lets a partition continue that the arbiter has refused, and nothing fences it"
     ),
-    "stop-side": "Let the partition without quorum stop",
+    "stop-side": "Let the partition without quorum stop",  # remedy for "policy-overrides-arbiter"
     "policy-ignore-unfenced": (
         "no-quorum-policy=ignore: every partition of a split cluster continues as if it were the whole cluster, "
         "and no fencing stops the others: services run twice"
@@ -167,7 +167,7 @@ SENTENCES: Mapping[str, str] = {
         "no-quorum-policy=ignore: every partition of a split cluster continues as if it were the whole cluster: "
         "one node with an unplugged cable may fence all the others"
     ),
-    "stop-part": "Let the partition without quorum stop",
+    "stop-part": "Let the partition without quorum stop",  # remedy for the "policy-ignore" findings
     "write-two-node": (
         "Write this into quorate.toml on both nodes and restart them one at a time; then change the policy"
     ),
@@ -177,7 +177,7 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-delays-only": (
         "{names:listed} cannot decide between the two nodes: it only delays, and in the end both run the services"
     ),
-    "add-defence": (
+    "add-defence": (  # remedy for the two findings above
         "Configure fencing, or an arbiter that grants its vote to one partition at a time: a lock service outside "
         "the two nodes (`quorate-arbiter`), a quorum disk or a witness, in place of two_node"
     ),
@@ -205,7 +205,7 @@ SENTENCES: Mapping[str, str] = {
         "no-quorum-policy=ignore), so neither can rely on the other to self-fence"
     ),
     "add-device-or-arbiter": "Configure a fence device, or an arbiter that votes in place of two_node",
-    "watchdog-wait-unnamed": (
+    "watchdog-wait-unnamed": (  # quorate.toml names no watchdog
         "have-watchdog and stonith-watchdog-timeout have no effect, because quorate.toml names no watchdog: a lost "
         "node is never assumed to be off, however long the others wait"
     ),
@@ -240,7 +240,7 @@ SENTENCES: Mapping[str, str] = {
     "see-reasons": "Check what keeps it from running",
     "mend-blocked": "Check what still runs there and stop it by hand, then clean up the failure",
     "starts-with-quorum": "It starts when this partition regains quorum, so restore quorum first",
-    "look-at-data": (
+    "look-at-data": (  # remedy for a service that ran twice
         "`{command}` shows when that was and what led to it. Check the data. After that, clear this message"
     ),
     "mend-there": (
@@ -274,13 +274,14 @@ SENTENCES: Mapping[str, str] = {
     ),
     "lock-easily-lost": "The lock {lock} is easily lost: {why}",
     "lock-refused": "The lock {lock} is refused, and nothing after it starts: {why}",
+    # the dependent resources may stop too slowly
     "lock-outrun": "What is ordered after the lock {lock} may take {needed_ms:seconds} to stop (its stop timeouts), and the lock gives it "
     "{stop_ms:seconds} (stop_ms): it can still run when another node gets the lock",
     "reboot-on-loss": (
         "Let the node reboot if it has not stopped by then; or shorten the stop timeouts, or raise stop_ms and lease_ms"
     ),
     "a-node": "a node",  # stands for {node} if a constraint names none
-    "move-left": (
+    "move-left": (  # this and the next: a leftover location constraint
         "An earlier `crm resource move` of {resource} is still in effect: {constraint} moves it back to {node} "
         "whenever that node is up"
     ),
@@ -288,6 +289,7 @@ SENTENCES: Mapping[str, str] = {
         "An earlier `crm resource ban` of {resource} is still in effect: {constraint} keeps it away from {node}, "
         "even if no other node is left"
     ),
+    # remedy: remove that constraint
     "take-out": "If that is no longer wanted, remove it. The service may then move at once",
     "not-interleaved": "{names:listed} {names:is|are} ordered after another clone without interleave=true: a change of that clone on one "
     "node restarts the later one on all nodes",
@@ -324,24 +326,24 @@ SENTENCES: Mapping[str, str] = {
         "most, and the timeout is {may_ms:seconds}. If it hangs, the cluster waits that long"
     ),
     "fit-timeout": "Set a suitable timeout",
-    "make-room": (
+    "make-room": (  # remedy for too little memory
         "Add memory, reduce what a service needs, or keep a less important service from starting there: see what "
         "each needs"
     ),
-    "add-room": (
+    "add-room": (  # remedy for services that must not share a node
         "Nothing, if that is intended. Otherwise add a node, or allow them on one node (a negative score above "
         "-INFINITY)"
     ),
     "clean-up-later": "Find the cause and fix it. Then clean up the failure, or it counts against the node",
-    "stop-part-later": (
+    "stop-part-later": (  # like "stop-part", while nodes are offline
         "When the other nodes are back, let the partition without quorum stop. Doing it now would stop the "
         "services here"
     ),
-    "switch-on-later": (
+    "switch-on-later": (  # like "switch-on", while there are failures
         "`{command}` shows what has failed. Clean that up first, or the cluster fences the node at once. Then "
         "enable fencing"
     ),
-    "own-cables": (
+    "own-cables": (  # this node's own links are down
         "{node} cannot send on {links:listed}, and receives nothing from any other node. The others may be healthy "
         "and running services"
     ),
@@ -391,11 +393,11 @@ SENTENCES: Mapping[str, str] = {
     "versions-differ": (
         "The nodes run different releases ({versions}); they work together with the features of the oldest"
     ),
-    "remotes-wait": (
+    "remotes-wait": (  # remote nodes wait for an upgrade
         "{node} runs an older release, which does not support the cluster's remote nodes or bundles: {remote} is "
         "not connected until it is upgraded"
     ),
-    "kept-out": (
+    "kept-out": (  # an older node is refused
         "{node} runs an older release, which does not support the cluster's remote nodes or bundles: it is not "
         "admitted to the cluster"
     ),
@@ -422,7 +424,7 @@ SENTENCES: Mapping[str, str] = {
         "of sets that have not started elsewhere yet"
     ),
     "add-claim": "Add one that belongs to it",
-    "claim-stays": (
+    "claim-stays": (  # the claim does not fail back
         "{claim} stays where it is (resource-stickiness {stays}) rather than move back to {node} (score {home}): "
         "it is already running if {node} comes back and fails again, so nothing starts that takes its disks"
     ),
@@ -442,7 +444,7 @@ SENTENCES: Mapping[str, str] = {
         "{monitor} detects that {port} has failed only after {patience_ms:seconds}, and its storage sets stay "
         "behind a dead port that long"
     ),
-    "look-twice": "Let it check twice within a second",
+    "look-twice": "Let it check twice within a second",  # remedy for "port-slow": check more often
     # What stopping, removing or reloading a node would cost. {left} is one of the two entries after "cost", and
     # {losses} is one of the three after those.
     "cost": "{left}: {losses}",
@@ -452,13 +454,13 @@ SENTENCES: Mapping[str, str] = {
     "quorum-lost": "no quorum",
     "services-stop": "{services:listed} {services:stops|stop}",
     "more": "{count} more",
-    "just-coming": "{nodes:spaced} is still joining the cluster",
+    "just-coming": "{nodes:spaced} is still joining the cluster",  # a node is still joining
     "reload-costs-quorum": (
         "without {node} the cluster has no quorum for a moment, and services may stop; start the nodes that are offline"
     ),
     # This and the following entries are about promises and watchdogs.
     "self-fencing": "Without a fence device that answers, a failover takes about {seconds} s. The price: {promises:clauses}",
-    "mind-resets": (
+    "mind-resets": (  # remedy for "self-fencing"
         "Nothing, if that suits you. Set a longer failover-time for databases that must stop cleanly, for "
         "overloaded hosts, and if a switch that reboots can take down all heartbeat links"
     ),
@@ -474,7 +476,7 @@ SENTENCES: Mapping[str, str] = {
     "upgrade-nodes": "Upgrade and start {nodes:listed}",
     "renewal-late": "{node} has been without an answer from a majority of the votes for {gap_ms:seconds} while it ran services. It is "
     "reset after {off_ms:seconds}",
-    "find-gap": (
+    "find-gap": (  # remedy for "renewal-late"
         "Look for the cause: an overloaded host, the network or a slow arbiter. If it can happen again, allow more time"
     ),
     "watchdog-slow": (

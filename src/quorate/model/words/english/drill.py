@@ -18,9 +18,10 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "no-path": "{path} is missing{by}, and {reference} has it",
     "named-by": " ({by} names it)",  # inserted into "no-path" as {by}
-    "only-here": (
+    "only-here": (  # the file exists only on the checked node
         "{path} is missing on {reference}, where the service runs, and is needed at its next start there; {node} has it"
     ),
+    # an extra file matches a pattern
     "one-more": "{path} is read here, because the service names {pattern}, and {reference} has no such file",
     "other-kind": "{path} is a {kind}, and a {other} on {reference}",
     "mode": "{path} has the mode {value}, and {other} on {reference}",
@@ -33,6 +34,7 @@ SENTENCES: Mapping[str, str] = {
         "{names:several} {names:has|have} a different version than on {reference}; the service depends on "
         "{names:it|them}"
     ),
+    # dpkg was interrupted
     "unfinished": "the package {name} is only partly installed (dpkg says {value}): run `dpkg --configure -a`",
     "damaged": "{name} differs from what its package installed ({value}): reinstall the package",
     "no-library": "{by} does not start: the library {name} is missing",
@@ -53,6 +55,7 @@ SENTENCES: Mapping[str, str] = {
     "no-shell": "the user {name} has the shell {shell}, and {other} on {reference}: an agent that runs programs as this user fails",
     "not-in-group": "the user {name} is not in {groups:listed}, as it is on {reference}",
     "no-secret": "{value}",  # {value} says why a secret parameter is not known on this node
+    # the account has expired
     "account-ended": "the account of the user {name} has expired: see `chage -l {name}`",
     "port-taken": "port {port} ({protocol}) is in use by {program}, and the service needs it",
     "no-module": "the kernel does not support {name}: its module is missing",
@@ -64,7 +67,7 @@ SENTENCES: Mapping[str, str] = {
     "no-unit": "there is no unit {name}; {reference} has it",
     "unit-masked": "the unit {name} is masked, so nothing can start it: `systemctl unmask {name}`",
     "at-boot": "{name} starts the same program when the machine boots, outside the cluster: `systemctl disable {name}`",
-    "no-card": "there is no network interface {name}",
+    "no-card": "there is no network interface {name}",  # a "card" is a NIC
     "card-down": "the network interface {name} is {value}, and {other} on {reference}",
     "no-network": "no network interface is in the network of {name}; on {reference} one is in {other}",
     "other-network": "the network of {name} is {value}, and {other} on {reference}",
@@ -72,6 +75,7 @@ SENTENCES: Mapping[str, str] = {
     "mtu": "the network interface for {name} has the MTU {value}, and {other} on {reference}",
     "setting": "the kernel's {name} is {value}, and {other} on {reference}",
     "limits": "the user {name} has the limits {value}, and {other} on {reference} (/etc/security/limits.conf)",
+    # no default route
     "no-way-out": "there is no default route, so clients in other networks get no reply; {reference} has one",
     "in-fstab": (
         "/etc/fstab mounts {name} when the machine boots, outside the cluster: remove the entry, or add `noauto`"
@@ -91,8 +95,9 @@ SENTENCES: Mapping[str, str] = {
     "test-fails": "`{command}` fails: {text}",
     "agent-refuses": "the agent {agent} rejects its parameters: {text}",
     # this and the next are inserted as {text} into the two messages above
-    "no-end": "it did not finish in time",
+    "no-end": "it did not finish in time",  # the command timed out
     "exit-code": "exit code {code}",
+    # no sandbox for the agent's check
     "no-stage": "the agent's own check was not run, because it could not be isolated from the machine: {why}",
     "not-run": "{program} was not run as {user}, because {why}",
     "no-test-user": "{program} was not run, because there is no user {user}",

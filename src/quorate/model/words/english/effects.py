@@ -26,14 +26,17 @@ SENTENCES: Mapping[str, str] = {
     "stops-until-back": "{names:several} {names:stops|stop} until {node} is back",
     "cannot-fence": "No device can fence {node}, so this would fail: {why}",
     "no-device": "no fence device is configured",  # inserted into "cannot-fence" as {why}
+    # the expected outage
     "away": "{names:several} {names:is|are} unavailable for about {longest_ms:seconds}",
     "starts": "{names:several} {names:starts|start}",
+    # actions are planned
     "some": "The cluster executes {count} {count:action|actions}. No service is interrupted",
-    "none": "No service is started, stopped or moved",
+    "none": "No service is started, stopped or moved",  # no actions are planned
     "some-seen": "The cluster executes {count} {count:action|actions} that you can see. They interrupt no service",
     "none-seen": "Nothing that you can see is started, stopped or moved",
     "unseen": "ACLs hide part of the cluster from you. Services that you do not see may be interrupted, too",
     "stays-maintained": "The whole cluster is in maintenance. This does not end it",
+    # this and the next: a constraint that the action leaves behind
     "left": "The constraint {name} stays until it is cleared",
     "left-for-a-while": "The constraint {name} stays in effect for {minutes} {minutes:minute|minutes}",
     "done": "Done",

@@ -7,8 +7,9 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "console": "Cluster console",
     "open": "Open the console",
+    # shown before the user presses the button
     "opens": "Nothing is opened yet. The button opens the console for {hours} hours.",
-    "left": "You have logged out.",
+    "left": "You have logged out.",  # after a logout
     "open-again": "To open it again, run this on a node:",
     "to-do": "What to do:",
     "no-page": "There is no such page.",
@@ -28,8 +29,10 @@ SENTENCES: Mapping[str, str] = {
     "busy": "Too many requests from this user are in progress. Try again in a moment.",
     "no-incident": "The cluster does not remember this incident, or does not know of it yet.",
     "nothing-yet": "Nothing has been done yet. The button sends the answer.",
+    # the answer was accepted
     "taken": "Your answer was accepted: it is in the cluster's log and is being acted on.",
     "no-answer-token": "This is not an answer token. Use the complete link from the alert.",
+    # the manager is quorate's main daemon
     "no-manager": "The manager of this node does not answer. Use the link of another node, or `quorate answer`.",
     "many-answers": "Too many answers are being checked. Try again in a moment.",
     "foreign-origin": "This request comes from another site's page, so nothing was done.",

@@ -9,5 +9,5 @@ SENTENCES: Mapping[str, str] = {
     "went-away": "it went offline before it answered",
     "too-long": "its answer is too long",
     "late": "it did not answer in time",
-    "too-much": "there is more than {most} MiB to send",
+    "too-much": "there is more than {most} MiB to send",  # the request is too large
 }

@@ -29,6 +29,7 @@ SENTENCES: Mapping[str, str] = {
         "the front of a volume is not notified of a takeover (notify=true is missing), so clients get errors"
     ),
     "storage-port-slow": "the failure of a network port is noticed too late",
+    # degraded
     "storage-not-whole": "a storage set lacks a disk or is being rebuilt, so it cannot tolerate all failures",
     "storage-nfs-clients": (
         "a storage set cannot move while a client has a file open over NFS, so its controller is fenced"
@@ -40,7 +41,7 @@ SENTENCES: Mapping[str, str] = {
     "instance-failed": "an instance of a clone has failed",
     "no-other-node": "a service would be down if its node were lost, because no other node can run it",
     "memory-short": "the services of a lost node would need more memory than another node has",
-    "quorum-thin": "the cluster would have no quorum if one more node were lost",
+    "quorum-thin": "the cluster would have no quorum if one more node were lost",  # no spare vote
     "not-managed": "the cluster does not monitor or start services, because they are unmanaged or in maintenance",
     "not-settled": "a service is being started or stopped, which may fail",
     "ticket-elsewhere": "services do not run here, because this site does not hold their ticket",
@@ -67,6 +68,7 @@ SENTENCES: Mapping[str, str] = {
     "fencing-failed": "the last fencing of a node failed",
     "fencing-untested": "a node has never been fenced, so it is unknown whether its fencing works",
     "fencing-test-old": "the last successful fencing of a node was more than {days} days ago",
+    # "head start" is the fencing delay
     "head-start-short": "two nodes may fence each other, because fencing takes longer than the fencing delay",
     "shared-power": "a node can be fenced only by its own BMC, which fails if the node's power supply fails",
     "policy-ignore": "no-quorum-policy=ignore, and no arbiter votes",
@@ -82,9 +84,10 @@ SENTENCES: Mapping[str, str] = {
     "store-nodes": "`[store]` names a node that the cluster does not have, so the store does not work",
     "store-no-power": "no fence device powers off or resets a node, so the store stops when a node is lost",
     "store-no-wait": "without wait_for_all, one network split can close the store",
+    # Patroni's timeout is too short
     "store-impatient": "Patroni's retry_timeout is so short that `quorate reload` can demote its primary",
     "store-trouble": "the store of a node is closed, or has files that need review",
-    "one-path": "there is only one heartbeat link",
+    "one-path": "there is only one heartbeat link",  # in codes, a "path" is a heartbeat link
     "addresses-crossed": "a node's addresses on two links are each in the network of the other link",
     "shared-path": "two heartbeat links use the same network or the same network interface",
     "arbiter-shares-path": "an arbiter is in the network that all heartbeat links use",
@@ -106,7 +109,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "lease-long": "an arbiter's lease is so long that it delays a failover",
     "disk-times": "the timeouts of the quorum disk, the watchdog and disk fencing are inconsistent",
-    "odd-value": "an option or a meta attribute has an invalid value",
+    "odd-value": "an option or a meta attribute has an invalid value",  # an invalid value
     "no-monitor": "a service has no monitor operation, so the cluster does not notice if it fails",
     "timeout-short": "agents of this cluster have needed more than half of a timeout, or have never completed in time",
     "timeout-long": "a timeout is far too long: if the agent hangs, the cluster waits for all of it",
@@ -117,6 +120,7 @@ SENTENCES: Mapping[str, str] = {
     "data-stays": "a database has different data on each node: it is not replicated, and no disk moves with it",
     "lock-guards-nothing": "no resource is ordered after an ocf:quorate:lock resource, so the lock protects nothing",
     "lock-lease-short": "the lease of a lock is too short, or services may still be stopping when another node gets the lock",
+    # a leftover constraint
     "move-left": "a constraint of an earlier `crm resource move` or `ban` is still in effect",
     "not-interleaved": "a clone is ordered after another clone, and interleave is not set",
     "no-stickiness": "services may move back when a node returns, because resource-stickiness is not set",

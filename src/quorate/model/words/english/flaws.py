@@ -15,6 +15,6 @@ SENTENCES: Mapping[str, str] = {
     "line-of": "{element}, line {line}",
     "in-file": "{file}: {place}",
     "and-remedy": "{problem}; {remedy}",
-    "so": "{problem}: {remedy}",
-    "together": "{sentences:clauses}",
+    "so": "{problem}: {remedy}",  # a problem and its remedy, joined by a colon
+    "together": "{sentences:clauses}",  # several messages, joined by semicolons
 }

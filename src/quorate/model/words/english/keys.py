@@ -26,11 +26,12 @@ SENTENCES: Mapping[str, str] = {
     "too-long": "is too long for a key file; this is something else",
     "no-key-file": "is not a key file",
     "make-or-copy": "make one with `quorate keygen`, or copy it anew",
-    "open": "others may read or write it (mode {mode})",
+    "open": "others may read or write it (mode {mode})",  # the permissions are too open
+    # remedy: restrict the permissions
     "close": "`chmod 0600 {file}`, and make a new key if somebody may have read this one",
-    "mode-open": "mode {mode} lets others at the key",
+    "mode-open": "mode {mode} lets others at the key",  # the permissions are too open
     "chmod": "do `chmod 600 {file}`",
-    "of-other": "belongs to user {owner}",
+    "of-other": "belongs to user {owner}",  # the wrong owner
     "give-to-root": "chown it to root",
     "chown": "do `chown root:root {file}`",
     "none": "there is no key in this file",
@@ -41,6 +42,7 @@ SENTENCES: Mapping[str, str] = {
     "remove-one": "remove one",
     "too-many": "{count} keys are more than the {most} allowed",
     "remove-oldest": "remove the oldest",
+    # This and the following entries are about a remote node's key.
     "of-cluster": "this is the key of a whole cluster",
     "not-of-remote": "this is not a remote node's key, or it is damaged",
     "make-remote-anew": "recreate the file with `quorate remote-key NAME` on a cluster node",

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "above-zero": "lease, interval and timeout must be above 0 ms",
+    # the configured clock drift is out of range
     "drift": "a drift of {drift_ppm} ppm is not realistic for a clock: give 0 to {most}",
     "too-short": (
         "the lease of {lease_ms} ms is too short: renewing ({interval_ms} ms and {timeout_ms} ms timeout), "

@@ -12,7 +12,7 @@ SENTENCES: Mapping[str, str] = {
     "no-file": "there is no such file",
     "write-settings": "write one with `quorate init`, fetch it with `quorate join`, or name it by QUORATE_CONFIG",
     "unread": "cannot be read ({error})",
-    "correct-place": "correct its permissions or its path",
+    "correct-place": "correct its permissions or its path",  # remedy for "unread"
     "be-root": "run as root",
     # These three are inserted as {who} into the three messages after them.
     "of-user": "belongs to {user}",
@@ -45,11 +45,13 @@ SENTENCES: Mapping[str, str] = {
     "let-it-reload": "let it call `quorate reload`",
     "dnf-reboots": "it reboots this node without asking the cluster, perhaps together with the others",
     "reboot-never": "write `reboot = never` into /etc/dnf/automatic.conf, and reboot with `quorate update`",
+    # an automatic updater reboots all nodes together
     "reboots-at-once": "it reboots all nodes at the same time, and systemd-logind lets a reboot wait for its turn for only {seconds} s",
     "no-updater": "it reboots all nodes at the same time, and the unit that lets a reboot wait for its turn does not run",
     "let-reboots-wait": "let the reboots wait",
     "drops-addresses": "it removes virtual IPs when it is restarted, for example after an update ({name})",
     "keep-addresses": "let it keep them, with these commands",
+    # This and the following entries are about addresses and ports.
     "strange-address": "{address} is not an address of this machine",
     "configure-address": "configure it on an interface or correct addresses",
     "port-in-use": "port {port} of {address} is in use by another program (`ss -ulpn 'sport = :{port}'` shows it)",
@@ -66,17 +68,19 @@ SENTENCES: Mapping[str, str] = {
     "choose-another": "choose another",
     "certificate-unread": "{path} cannot be read",
     "correct-certificate": "correct the path, or leave certificate and certificate_key out",
+    # This and the next three are about serial links.
     "load-serial-driver": "correct devices or load the driver",
     "not-serial": "{device} is not a serial device",
     "correct-devices": "correct devices",
     "device-refused": "{device} is not readable and writable by this user",
-    "no-directory": "{path} is not a directory",
+    "no-directory": "{path} is not a directory",  # This and the following entries are about directories.
     "name-another": "choose another path",
     "make-or-name-another": "create it or choose another path",
     "directory-refused": "{path} is not writable by this user",
     "path-long": "the path is too long for sockets (more than {most} bytes with their names)",
     "shorten-path": "shorten it",
     "same-directory": "is the same directory as state_dir",
+    # remedy for "same-directory": separate them
     "part-directories": "one must survive a reboot and the other must not",
     "no-program": "{program} cannot be executed",
     "install-program": "install it or correct the path",
@@ -96,6 +100,7 @@ SENTENCES: Mapping[str, str] = {
     "make-it": "create it",
     # Problems of a storage controller, which is one of two nodes that share RAIDs (storage sets). A front is the device
     # through which a volume is exported.
+    # LVM does not mark the owner of a volume group
     "no-owner": "a volume group does not show which controller owns it, so an administrator may activate it on both",
     "filter-narrow": "global_filter keeps LVM from scanning the RAIDs of the storage sets",
     "filter-wide": "LVM scans every disk, and treats the volume groups on the clients' volumes as its own",

@@ -1,16 +1,12 @@
 """The banners at the top of the cluster status, and the descriptions of what the cluster is waiting for. The manager
 (quorate's main daemon) creates them.
 
-Terms:
-- engine: the membership layer, which is quorate's own or Corosync.
-- arbiter: a third party, such as a lock service, that helps to decide which partition may continue.
-- defence: protection against split brain, such as fencing or an arbiter.
-- fork: a saved configuration that has diverged from the cluster's.
-- store: quorate's two-node key-value store. A claim is a named lock in it.
+The engine is the membership layer, which is quorate's own or Corosync. An arbiter is a third party, such as a lock
+service, that helps to decide which partition may continue. A defence is a protection against split brain, such as
+fencing or an arbiter. The store is quorate's two-node key-value store, and a claim is a named lock in it.
 
-In keys, "takeover" means failover, "lapse" means the wait for a lost node to self-fence, and "mend" means fix.
-{command} is a command line for the operator. A line break in a template marks the start of the remedy. Format specs
-such as {names:several} or {names:is|are} are explained in `model.words`.
+In keys, "takeover" means failover. {command} is a command line for the operator. A line break in a template marks the
+start of the remedy. Format specs such as {names:several} or {names:is|are} are explained in `model.words`.
 
 The messages have no final full stop. Clients of other releases receive the codes, so a code keeps its fields. A message
 that needs other fields gets a new code.
@@ -30,11 +26,12 @@ SENTENCES: Mapping[str, str] = {
     "quorum-ignored": (
         "QUORUM IS IGNORED (no-quorum-policy=ignore): only fencing keeps two partitions from running the same services"
     ),
+    # the configuration has diverged from the cluster's
     "forked": "FORKED CONFIGURATION: written without quorum on {where}",
-    "vetoed": (
+    "vetoed": (  # Corosync denies quorum
         "NO QUORUM: votequorum reports no quorum, whatever quorate counts (corosync-quorumtool -s shows its votes)"
     ),
-    "two-accepted": (
+    "two-accepted": (  # this and the next: the operator has accepted the risk
         "TWO NODES WITHOUT ANY DEFENCE (two-nodes-without-defence=accepted): if they lose contact, both run everything"
     ),
     "nodes-accepted": (
@@ -59,16 +56,16 @@ SENTENCES: Mapping[str, str] = {
         "THE FILE OF {node} DIFFERS from the cluster's settings, which take precedence: {differences}. `quorate "
         "settings adopt {node}` applies the file to the cluster, `quorate settings discard` rewrites it"
     ),
-    "settings-open": "A SETTINGS CHANGE IS NOT COMPLETE: {why}",
+    "settings-open": "A SETTINGS CHANGE IS NOT COMPLETE: {why}",  # a settings change is in progress
     "release-too-old": (
         "{node} RUNS AN OLDER VERSION of quorate, which does not support this cluster's remote nodes or bundles: "
         "it is excluded from the cluster. Install the new version there and restart it"
     ),
-    "stranger": (
+    "stranger": (  # a node from another cluster
         "{node} HOLDS THE STATE OF ANOTHER CLUSTER with the same name: it is excluded from this cluster. To let it "
         "join, stop it (quorate stop), move its state_dir away and start it again"
     ),
-    "thin-quorum": (
+    "thin-quorum": (  # no spare vote
         "ONE MORE LOST NODE COSTS THE QUORUM: {nodes:spaced} {nodes:is|are} offline. \nBring {nodes:it|them} back, "
         "or all services stop if another node is lost"
     ),
@@ -104,7 +101,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "link-not-open": "{node} runs without link {link}, and tries every second to open it. \nThe cause: {cause}",
     "not-synced": "This node does not hold the cluster's state: what follows may be out of date. Ask another node",
-    "changes-lost": (
+    "changes-lost": (  # {fork} names the saved copy of the lost changes
         "CHANGES WERE LOST: the cluster continued without configuration changes that {node} had. `quorate history "
         "show {fork}` shows them. After that, `quorate history restore {fork}` can bring them back; services may "
         "stop or move then"
@@ -112,7 +109,7 @@ SENTENCES: Mapping[str, str] = {
     "watchdog-unarmed": (
         "THE WATCHDOG OF {node} IS NOT ARMED: the cluster does not rely on it (the log of {node} says why)"
     ),
-    "device-ends-nobody": (
+    "device-ends-nobody": (  # the fence device cannot stop a node
         "{device} ({agent}) CANNOT STOP A NODE, so it is not used (`quorate doctor` says what to use instead)"
     ),
     "device-lied": (
@@ -166,7 +163,7 @@ SENTENCES: Mapping[str, str] = {
         "{nodes:it is|they are} off, start {nodes:it|them}. Only if too many nodes are permanently off, create a "
         "new cluster from those that are left (docs/operations.md)"
     ),
-    "engine-expected": (
+    "engine-expected": (  # the cluster waits for the engine to restart
         "{node} answers, but its engine has exited: it is given up to {seconds} s to restart, and its services do "
         "not fail over"
     ),
@@ -183,7 +180,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} was lost; the failover begins in {seconds} s. \nNo action is needed. To decide earlier: "
         "`{command}`, or `quorate takeover no {node}`"
     ),
-    "lapse": (
+    "lapse": (  # the cluster waits for the node to self-fence
         "{node} was lost; it will have self-fenced in {seconds} s, and its services fail over then. \nIf it is "
         "definitely powered off: {command}"
     ),
@@ -191,7 +188,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} was lost and is not fenced, so these are not started elsewhere: {services}. \n{look}Only if the "
         "machine {node} itself is definitely off: {command}"
     ),
-    "unfenced-idle": (
+    "unfenced-idle": (  # the lost node ran no services
         "{node} was lost and is not fenced. No service can fail over until it is. \n{look}Only if the machine "
         "{node} itself is definitely off: {command}"
     ),
@@ -216,7 +213,7 @@ SENTENCES: Mapping[str, str] = {
         "Fencing is failing ({reason}). Query the device now: `stonith_admin --query {device}`. When the device "
         "works again, the cluster fences the node automatically. "
     ),
-    "left-holding": (
+    "left-holding": (  # a node left while its services kept running
         "{node} left the cluster while {services} ran there: the cluster neither monitors that nor starts it "
         "elsewhere. \nStart the cluster software on {node} again; or, if it is definitely powered off, confirm "
         "that: {command}"
@@ -229,7 +226,7 @@ SENTENCES: Mapping[str, str] = {
     "life-holds": "the arbiter {link} has given it its vote",  # here {link} is the name of an arbiter
     "life-refuses": "its machine answers at {address}, but accepts no heartbeats there",
     "life-answers": "its machine answers at {address}, but none of its heartbeats arrives",
-    # The remedy for each sign of life, inserted as {remedy}.
+    # The remedy ("mend") for each sign of life, inserted as {remedy}.
     "mend-key": (
         "Copy the key file (/etc/quorate/authkey) from the node that runs the services to the other one, then "
         "`quorate key reload` there"
@@ -265,7 +262,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} is alive, but not in the cluster: {sign}. The failover is waiting for a timeout or an operator. \n"
         "{remedy}"
     ),
-    "alive-lapse": (
+    "alive-lapse": (  # the cluster waits for the node to self-fence
         "{node} is alive, but not in the cluster: {sign}. Its services fail over in {seconds} s, when it has stopped them. \n{remedy}"
     ),
     "alive-outside": "The cluster software runs on {node}, but it cannot join: {sign}. \n{remedy}",
@@ -273,6 +270,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} left the cluster while {services} ran there: the cluster neither monitors that nor starts it "
         "elsewhere. \nIts machine is on: start the cluster software there again (`systemctl start quorate`)"
     ),
+    # the failover is not decided yet
     "takeover-open": "{node} was lost; the failover is waiting for a timeout or an operator",
     "takeover-denied": "{node} was lost; an operator has declined the failover",
 }

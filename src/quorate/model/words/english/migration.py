@@ -12,6 +12,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "node": "node {node}",  # this and the next are locations of a difference
     "ring": "ring {ring}",
+    # an unsupported element is kept, but inactive
     "rests": "{problem}; it stays in the configuration but is inactive",
     "bundle": (
         "its containers are restarted, with `quorate remote` in place of pacemaker-remoted; put quorate into the "
@@ -30,6 +31,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "agent-missing": "is not installed on this node; {resources:row} cannot run here until it is",
     "other-name": "{given!r} is not a valid name here; it becomes {name}",
+    # a ring that only some nodes have
     "ring-of-some": "{nodes:and} has no address on it, so it is left out; a link joins all nodes here",
     "ring-lost": (
         "is not imported ({network:row}): the nodes' addresses on it are unknown; add them as one more [[links]]"
@@ -38,12 +40,16 @@ SENTENCES: Mapping[str, str] = {
     "token-default": "a lost node is noticed after {token_ms} ms; Corosync waits for its token (3000 ms), and for consensus",
     "token": "a lost node is noticed after {token_ms} ms (token_ms); no time for consensus is added",
     "no-encryption": "there was no encryption; here all messages are encrypted, which needs a key",
+    # Corosync's multicast is not imported
     "no-group": 'nodes send by unicast and not by multicast; kind = "multicast" does the latter',
+    # Corosync's nozzle device
     "no-nozzle": "a network device over the links of the cluster has no counterpart",
+    # the node id is too large
     "great-id": "its id {former} is too large for quorate; it becomes {id}, in the configuration too",
     "two-node-of-many": "there are {count} nodes, so it has no effect and is left out",
+    # about wait_for_all
     "waits-by-two-node": "is on: two_node also enables it in Corosync, and there it stays on",
-    "last-man-of-two": "needs three nodes or more, and is left out",
+    "last-man-of-two": "needs three nodes or more, and is left out",  # about last_man_standing
     "tie-of-two": "is left out: Corosync also disables it when auto_tie_breaker is set",
     "odd-tie": (
         "is left out: Corosync also disables it when the number of votes is odd and wait_for_all is off; to use "
@@ -52,7 +58,7 @@ SENTENCES: Mapping[str, str] = {
     "not-with-device": "is left out: Corosync does not start with it and a quorum device, and here it excludes an arbiter that votes",
     "device": "the quorum device",  # this and the next are inserted as {device}
     "device-on": "the quorum device on {host}",
-    "device-idle": (
+    "device-idle": (  # the quorum device is not imported as a voter
         "{device} does not vote here; in its place run a lock service there and enable the [[arbiters]] at the end "
         "of quorate.toml (docs/lock-service.md), {until}"
     ),
@@ -62,11 +68,12 @@ SENTENCES: Mapping[str, str] = {
     "with-heuristics": "{device}; its heuristics become an arbiter of kind command",
     "no-provider": "there was none, so Pacemaker ran without a majority; here the nodes vote",
     "expected-votes": "is {expected}; here the votes of the listed nodes count, {votes}",
+    # about allow_downscale
     "no-downscale": "has no counterpart; last_man_standing = true removes the votes of nodes that stay offline",
     # Reasons for refusing the import.
     "no-such-node": "{file} has no node {node}; say which one this is with --node {names}",
     "not-this-machine": "{file} has no node with an address of this machine; say which one this is with --node {names}",
-    "unfit": "{file} cannot be imported: {key}: {problem}",
+    "unfit": "{file} cannot be imported: {key}: {problem}",  # a value is invalid in quorate
     "corosync-unfit": "Corosync cannot be kept as it is: {problem}",
     "no-nodes": "{file} lists no nodes, and no CIB names them: name the CIB with --cib, or write a nodelist into it",
     "no-times": "totem.token and token_coefficient must be numbers of milliseconds; correct them",

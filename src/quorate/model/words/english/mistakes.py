@@ -29,7 +29,7 @@ SENTENCES: Mapping[str, str] = {
     "many-arbiters": "{count} arbiters are more than {most}",
     "remove-some": "remove some",
     "unknown-key": "unknown key",
-    "of-top": "it belongs above the first [table]",
+    "of-top": "it belongs above the first [table]",  # this and the next: the key is in the wrong table
     "of-table": "it belongs under [{table}]",
     "see-reference": "remove it, or see the reference for the keys of this table",
     "did-you-mean": "did you mean {name!r}?",
@@ -76,8 +76,10 @@ SENTENCES: Mapping[str, str] = {
     "own-id": "give each node its own id",
     "no-votes": "no node has a vote",
     "give-votes": "give votes = 1 to at least one node",
+    # the link kind needs the embedded engine
     "link-of-heartbeat": "{kind} is a link of the embedded engine, and engine is corosync (knet sends to each node)",
     "write-udp": 'write kind = "udp", or engine = "heartbeat"',
+    # the key belongs to another kind of link
     "key-of-others": "belongs to a {kinds:or} link, and this one is {kind}",
     "remove-or-change-kind": "remove it or change the kind",
     "number-twice": "two links have the number {number}",
@@ -136,6 +138,7 @@ SENTENCES: Mapping[str, str] = {
     "two-node-no-tie": "with two_node each node may continue alone, so there is no tie",
     "excluded-by-arbiter": "{key} and an arbiter that votes ({arbiters:row}) exclude each other",
     "remove-one": "remove one of the two",
+    # last_man_standing with two nodes
     "no-last-man-of-two": "with two nodes, neither has a majority alone",
     "remove-last-man": "remove it; use two_node with fencing, or an arbiter",
     # the remedy for an empty auto_tie_breaker_node
@@ -183,6 +186,7 @@ SENTENCES: Mapping[str, str] = {
     "write-host": 'write it without port: "db1.example.org"',
     "many-names": "there are {count} names",
     "write-at-most": "write at most {most}",
+    # a privileged port
     "port-of-root": "only root may listen on port {port}, and the console runs without root privileges",
     "other-console-port": "choose a port of {least} or above, and use a proxy or a firewall rule for this one",
     "other-than-toml": "is not TOML: {error}",  # This and the following entries apply to any TOML file.
@@ -190,7 +194,7 @@ SENTENCES: Mapping[str, str] = {
     "correct-it": "correct it there",
     "name-file": "name the right file",
     "too-deep": "is nested too deeply",
-    "many": "it has more than {most} mistakes",
+    "many": "it has more than {most} mistakes",  # too many errors
     "correct-first": "correct those above, then check it again",
     "no-key": "there is no such key",
     "correct-spelling": "remove it, or correct its spelling",
@@ -198,7 +202,7 @@ SENTENCES: Mapping[str, str] = {
     "add-table": "add [[{name}]]",
     "add-key": "add `{name} = ...`",
     "perhaps": "did you mean {name}?",
-    "beyond": "is out of range",
+    "beyond": "is out of range",  # out of range
     "use-least": "use {limit} or more",
     "use-most": "use {limit} or less",
     "use-above": "use more than {limit}",

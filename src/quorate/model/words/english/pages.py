@@ -16,7 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "overview": "Overview",
     "seen": "As {node} sees it at",  # followed by the time
     "zone": "Times are in {zone}. Configuration {version}",
-    "leave": "Log out",
+    "leave": "Log out",  # the logout button
     "again": "Reload this page",
     "old": "{node} does not answer.",  # this and the next two are shown when the page is out of date
     "old-since": "This page shows the cluster as it was at",
@@ -57,7 +57,7 @@ SENTENCES: Mapping[str, str] = {
     "failed": "Failed",
     "blocked": "Failed and blocked: the cluster takes no further action",
     "unknown": "State unknown",
-    "unwatched": "In maintenance: the cluster does not monitor it",
+    "unwatched": "In maintenance: the cluster does not monitor it",  # in maintenance
     "unmanaged": "Not managed: the cluster neither starts nor stops it",
     "has-failed": "Running again after {count} {count:failure|failures}",
     "node-online": "Online",  # This and the following entries describe the state of a node.
@@ -128,7 +128,7 @@ SENTENCES: Mapping[str, str] = {
     "why-promotion": "It is chosen for promotion",
     "why-waiting": "The cluster waits for something else first",
     "why-removed": "It is no longer configured",
-    "acts": "What you can do",
+    "acts": "What you can do",  # the heading of the action buttons
     # Button labels.
     "do-cleanup": "Clean up the failures",
     "do-move-here": "Move it here",
@@ -189,9 +189,10 @@ SENTENCES: Mapping[str, str] = {
     "until-clear": "until cleared",
     "nothing-yet": "Nothing has been done yet. If this would have other effects by the time you press the button, nothing is done, "
     "and you see the new effects.",
+    # the preview is out of date
     "overtaken": "Nothing was done: the cluster has changed meanwhile. This is what would happen now.",
     "not-done": "Nothing was done.",
-    "each-away": "How long each service is unavailable",
+    "each-away": "How long each service is unavailable",  # the heading of the expected outages
     "steps": "{count} {count:step|steps} of the cluster",
     "difference": "Configuration changes",
     "change": "Change",
@@ -214,13 +215,14 @@ SENTENCES: Mapping[str, str] = {
         "The simulation of every single fault has been running since {at}. This page shows the result when it is ready."
     ),
     "proof-good": "After every fault the services run again",
+    # some faults need an operator
     "proof-grave": "{count} {count:fault stops|faults stop} services until an operator intervenes",
     "proof-worse": "With this change, {count} {count:fault ends|faults end} worse than now",
     "proof-better": "With this change, no fault ends worse than now, and some end better",
     "proof-same": "With this change, every fault ends as it does now",
     "proof-at": "{count} faults, simulated at {at}",
     "proof-old": "The configuration has changed since.",
-    "proof-powerless": "Fencing does not work:",
+    "proof-powerless": "Fencing does not work:",  # fencing does not work
     "proof-maintained": (
         "The cluster is in maintenance: until that ends, it recovers from no fault. This is what happens afterwards."
     ),

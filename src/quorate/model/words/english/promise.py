@@ -40,10 +40,10 @@ SENTENCES: Mapping[str, str] = {
     # Reasons for refusing a start. They are stored as exit reasons and must never change.
     "no-feeder": "the feeder process does not run, so this node could not keep its promise to self-fence",
     "not-armed": "the feeder does not enforce this node's promise to self-fence yet",
-    "view-over": "the membership has changed since the start was ordered",
+    "view-over": "the membership has changed since the start was ordered",  # a "view" is a membership
     "not-renewed": "a majority of the votes has not answered this node lately",
     # Banners of the status. {name} is the cluster option that sets the time.
-    "unproven": (
+    "unproven": (  # the lost node's promise is not enough for a failover
         "{node} was lost, and waiting does not prove that its services have stopped: it {promise}. Nothing fails "
         "over until it is back. \nIf it is definitely powered off: {command}"
     ),
@@ -59,7 +59,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} self-fences without its watchdog, which cannot be armed. That does not help if its kernel hangs. "
         "\nThe log of {node} says why"
     ),
-    "still-bound": (
+    "still-bound": (  # a weaker promise is not in effect yet
         "{nodes} still {nodes:resets itself|reset themselves} if cut off: a majority of the votes has not recorded the change yet"
     ),
     "older-release": (
@@ -68,7 +68,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "not-met": "{nodes} {nodes:has|have} not joined with this release yet, so failover-time has no effect. \nStart or upgrade {nodes}",
     # Replies to commands.
-    "not-released": (
+    "not-released": (  # a weaker promise is not in effect yet
         "The change is made, but {nodes} still {nodes:resets itself|reset themselves} if cut off: a majority of "
         "the votes has not recorded it yet. \nCheck crm status before you continue"
     ),

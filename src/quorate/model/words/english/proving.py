@@ -47,7 +47,7 @@ SENTENCES: Mapping[str, str] = {
     "cut": "{node} is cut off from every network",
     # a split into halves, each given by its first and last node
     "halves": "{first} to {second} and {third} to {last} cannot reach each other",
-    "deaf": "{other} receives nothing from {node}",
+    "deaf": "{other} receives nothing from {node}",  # a one-way network fault
     "deaf-both": "{node} and {other} cannot reach each other",
     "silent": "{host} does not answer",
     "fails": "{device} fails",
@@ -61,16 +61,17 @@ SENTENCES: Mapping[str, str] = {
     "twice": "{name} on {nodes:and} at once",
     "fenced": "{nodes:and} {nodes:is|are} fenced",
     "self-fenced": "{nodes:and} {nodes:self-fences|self-fence}",
-    "shooters": "{nodes:and} fence each other",
+    "shooters": "{nodes:and} fence each other",  # a fence race
     "nobody-left": "no node is left",
     "no-quorum": "no node has quorum",
     "awaited": "{whom}, until somebody confirms that {nodes:and} {nodes:is|are} off",
     "unfenced": "{nodes:and} cannot be fenced: whatever runs there would stay down",
     "refused": "{whom} would start before the lost node is off; quorate refuses that",
+    # the device fences the wrong node
     "astray": "{device} powers off {node} when another node is the target",
     "late": "the {operation} of {resource} needs {needs} s and its timeout is {may} s",
-    "again": "down {times} times",
-    "looks-seldom": "its monitor runs every {seconds} s",
+    "again": "down {times} times",  # repeated outages
+    "looks-seldom": "its monitor runs every {seconds} s",  # the monitor interval is long
     "for-promoted": " for the role Promoted",  # inserted into the next two as {role}
     "no-monitor": "no monitor{role}, so the failure goes unnoticed",
     "no-monitor-of": "{names} without a monitor{role}, so the failure goes unnoticed",

@@ -39,10 +39,11 @@ SENTENCES: Mapping[str, str] = {
     "asked": "asked for by {user}",
     "confirmed": "confirmed by the operator",
     "confirmed-by": "confirmed by {user}",
-    "gone": "the node is gone without a word",
+    "gone": "the node is gone without a word",  # the node was lost unexpectedly
     "unseen": "the node was never seen since the cluster started",
     "manager-gone": "the node's manager is gone",
     "not-joined": "the node did not finish joining",
+    # a failed stop, or a resource that requires fencing
     "demanded": "a resource on it could not be stopped or demanded it",
     "scheduler": "the scheduler asked for it",
     "peer-down": "peer is unexpectedly down",
@@ -98,6 +99,7 @@ SENTENCES: Mapping[str, str] = {
     "still-running": "the agent says that it is not running, but its processes are: {processes:row}",
     "not-stopped": "the agent says that it is stopped, but these could not be ended: {processes:row}",
     "agent-late": "Resource agent did not complete within {time}",
+    # the agent could not be killed
     "agent-stays": "Resource agent did not complete within {time}, and could not be ended: what it does is unknown",
     "fence-agent-late-option": "Fence agent did not complete within {time}; {option} makes it longer",
     "fence-agent-stays": "Fence agent did not complete within {time}, and could not be ended: what it does is unknown",
@@ -107,15 +109,16 @@ SENTENCES: Mapping[str, str] = {
     "answered": "{agent} answered {operation} with code {code}",
     "not-executed": "not executed: {why}",
     "in-no-cluster": "this node is in no cluster yet",
-    "no-right": "no right to take over: {why}",
+    "no-right": "no right to take over: {why}",  # this partition may not fail over
     "stops-all": "this node stops all its resources",
     "delayed-stop": "a stop came before its start-delay was over",
-    "not-ended": "what ran before could not be ended",
+    "not-ended": "what ran before could not be ended",  # the previous action could not be killed
     # here {why} is a node
     "older": "{why} runs an older version, which does not know remote nodes; upgrade it first",
     # In this and the following keys, "link" is the connection to a remote node.
     "link-lost": "the connection to {node} is lost: {why}",
     "no-link": "no connection to {node}: {why}",
+    # the remote node's daemon was restarted
     "daemon-anew": "not finished: the daemon of {node} was started again",
     "lost-link": "{node} has lost the connection to {other}",
     "without-link": "{node} has no connection to {other}",
@@ -134,10 +137,11 @@ SENTENCES: Mapping[str, str] = {
     "late-after-why": "timed out after {seconds} s: {why}; {option} makes it longer",
     "no-agent": "the agent is not installed",
     "agent-alive": "the agent could not be ended",
-    "said-code": "{why} (exit code {code})",
+    "said-code": "{why} (exit code {code})",  # the agent's message, with its exit code
     "no-device-for": "no fencing device can fence {node}",
     "device-gone": "{device}: cannot be counted on any more",
     "not-on-list": "{device} does not know {node}",
+    # this and the next two: the node survived its fencing
     "ran-on": "the device said that the node is off, and the node ran on",
     "ran-on-device": "{device}: the device said that the node is off, and the node ran on",
     "not-trusted": "{device} is not trusted: it said that {node} is off, and it ran on",
@@ -151,6 +155,7 @@ SENTENCES: Mapping[str, str] = {
     "executor-silent": "{node} gave no answer in time",
     "nobody": "no node here can use a device that fences it",
     "target-booted": "the target has booted since",
+    # the fencing was not executed
     "not-committed": "not carried out: it was not committed before the view changed, or its executor's manager began anew",
     "unknown-reason": "no reason is known",
     # This and the next two name who acted. The link is the one in an alert.
@@ -173,14 +178,18 @@ SENTENCES: Mapping[str, str] = {
     "only-incident": "This link shows the incident {incident} and nothing else",
     "no-answer": "The cluster's manager on this node did not answer within {seconds} s",
     "not-here": "The cluster does not run on this node ({why})",
+    # the remedy for "not-here"
     "look": "See `systemctl status quorate` on this node, or open the console of another one",
     "refused": "The cluster refused this",
+    # an undecodable reply
     "no-sense": "The manager's answer cannot be understood: restart the console after an upgrade",
     "no-settings": "This console has no quorate.toml, so it cannot prove anything",
+    # the preview is out of date
     "overtaken": "The cluster has changed since, and this would have other effects: nothing was done",
     "look-again": "Review the effects again (dry_run=true), and use their ETag",
     "nobody-asks": "The requesting user is unknown",
     "take-scope": "Use a session or a token with the scope {scope}",
+    # too many pending requests
     "questions": "Too many of your requests are pending. Try again in a moment",
     "too-heavy": "This takes more than {seconds} s to compute, or too much memory: nothing was done",
     "change-less": "Change less at once, or run the command on a node",

@@ -18,6 +18,7 @@ SENTENCES: Mapping[str, str] = {
     "part-long": "a part of it has more than {most} bytes",
     "too-long": "it has more than {most} bytes",
     "other-release": "it is damaged, or from another release, which can replay it ({why})",
+    # This and the following entries are about a pickle that is invalid or unsafe.
     "no-end": "it is incomplete",
     "no-value": "a value is missing",
     "instruction": "it has the instruction {name}",
@@ -32,11 +33,11 @@ SENTENCES: Mapping[str, str] = {
     "method": "it names the method {name!r}",
     "no-document": "it names a configuration that it does not hold",
     "no-manager": "it holds no manager but {kind}",
-    "not-whole": "its manager is incomplete: {why}",
+    "not-whole": "its manager is incomplete: {why}",  # the restored manager state is incomplete
     "no-events": "it holds no events: {error}",
     "unknown-event": "it has an event that this release does not know: {kind}",
     "bad-event": "a {kind} in it cannot be read: {error}",
     "packed-message": "a message in it cannot be unpacked: {error}",
     "message-long": "a message in it is too large",
-    "secret-left": "it contains a secret in an unexpected place",
+    "secret-left": "it contains a secret in an unexpected place",  # an export would leak a secret
 }

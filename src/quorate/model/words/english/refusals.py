@@ -22,7 +22,7 @@ SENTENCES: Mapping[str, str] = {
     "character": "{field} contains the character {character}, which is not allowed in a configuration",
     "long-id": "the id of a request can have {most} characters, not {count}",
     "restricted": "{user} is restricted by ACLs and may not ask for this",
-    "remote-own": (
+    "remote-own": (  # a remote node may change only what is its own
         "{node} is a remote node and may only change its own attributes, and those of services that run on it; do "
         "it on a cluster node. To let root of {node} change everything, set {option}=true there as a meta "
         "attribute of {resource}"
@@ -33,6 +33,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "not-joined": "this node has not joined the cluster yet",
     "too-many-open": "too many requests are pending; try again",
+    # a retry has replaced this request
     "asked-again": "asked again with the same request id: answered there",
     "not-confirmed": "not confirmed in time; retry with the same request id",
     "not-idle": "the cluster is not idle yet",
@@ -40,7 +41,7 @@ SENTENCES: Mapping[str, str] = {
     "no-alert": "{kind!r} is not a kind of alert that may be raised; use one of {kinds:row}",
     "reads-nothing": "{user} may not read anything in the CIB (ACLs)",
     "no-section": "no such section or element in the CIB",
-    "slow-search": (
+    "slow-search": (  # the XPath is too expensive
         "{search!r} may take long, so the cluster's manager does not evaluate it: query the section and search in that"
     ),
     "no-quorum": "this partition may not change the configuration: no quorum",
@@ -53,6 +54,7 @@ SENTENCES: Mapping[str, str] = {
     "force-forks": "--force writes a named fork",
     "force-is-no-help": "{user} is restricted by ACLs, so --force does not help",
     "stored-by-force": "{problem}; --force stores it anyway",
+    # an unsupported element is stored, but inactive
     "rests-by-force": "{problem}; --force stores it anyway, and it stays inactive",
     "denied": "Permission denied: {reason}",
     "writes-nothing": "Permission denied: user {user!r} may not write anything in the CIB (ACLs)",
@@ -60,16 +62,17 @@ SENTENCES: Mapping[str, str] = {
         "Permission denied: user {user!r} may not write the history and fail counts of {resource}{where} (ACLs)"
     ),
     "every-resource": "every resource",  # stands for {resource} in "clears-nothing"
-    "history-by-hand": (
+    "history-by-hand": (  # this and the next two: direct edits of the status section
         "users restricted by ACLs can only delete whole histories of resources; `crm_resource --cleanup --resource "
         "ID` deletes one and the failures with it"
     ),
     "node-state-by-hand": "users restricted by ACLs cannot add or delete the state of a node",
     "attribute-by-hand": "users restricted by ACLs cannot write the attribute {name} of a node by hand",
-    "attribute-unnamed": (
+    "attribute-unnamed": (  # the ACL must name the attribute
         "a permission for all attributes of a node lets users delete failures, and no more; to allow {name}, give the permission to "
         "nvpair[@name='{name}']"
     ),
+    # names with # are refused in options and parameters
     "failure-elsewhere": "users restricted by ACLs cannot write options and parameters that have # in their name",
     "on-node": " on {node}",  # inserted into "clears-nothing" as {where}
     "too-many-elements": (
@@ -88,6 +91,7 @@ SENTENCES: Mapping[str, str] = {
     "no-expression": "{name!r} is not a regular expression: {error}",
     "is-remote": "{node} is a remote node; delete the resource that connects it first",
     "is-member": "{node} is a member; stop it first",
+    # the node is not known to be off
     "may-be-on": "{node} is not known to be off; fence it or confirm that it is off (stonith_admin --confirm {node}) first",
     "no-history": "{resource} has no history on {node}",
     "just-fenced": "{node} was fenced a moment ago; it is not fenced again",
@@ -101,7 +105,7 @@ SENTENCES: Mapping[str, str] = {
     "ticket-without-quorum": (
         "ticket {ticket} is not granted: this partition has no quorum, so the grant could be lost; try again"
     ),
-    "ticket-taken-here": (
+    "ticket-taken-here": (  # "taken" means revoked
         "ticket {ticket} is revoked only in this partition, which has no quorum; the other nodes are updated when "
         "it has quorum again"
     ),
@@ -110,15 +114,16 @@ SENTENCES: Mapping[str, str] = {
         "should be"
     ),
     "is-back": "{node} is a member again and alive; nothing was changed",
-    "no-word": "{word!r} is not a failover decision; use now or no",
+    "no-word": "{word!r} is not a failover decision; use now or no",  # {word} is the operator's decision
     "answer-used": "this answer about {node} was used already; nothing more is done",
     "answer-used-so": "this answer about {node} was used already: {outcome}; nothing more is done",
     "is-alive": "{node} is a member and alive; there is nothing to take over",
-    "is-off": "{node} is certainly off already; nothing waits for a word",
+    "is-off": "{node} is certainly off already; nothing waits for a word",  # no decision is needed
     "left-serving": (
         "{node} left the cluster while services ran on it; fence it (stonith_admin --fence {node}) or confirm that it is off "
         "(stonith_admin --confirm {node})"
     ),
+    # the node has rebooted since the request
     "booted-look": "{node} has booted since; look again before you decide",
     "lost-again": "{node} was back and is lost again; answer the newer alert",
     "answered": (
@@ -132,7 +137,7 @@ SENTENCES: Mapping[str, str] = {
     "settings-foreign": "these are the settings of another cluster",
     "settings-old": "other settings were agreed meanwhile (epoch {epoch}); look at them and try again",
     "settings-under-way": "a change of the settings is not over yet; try again",
-    "settings-undone": (
+    "settings-undone": (  # the change was rolled back
         "it was undone, because a node came back meanwhile, or another change followed; check the settings"
     ),
     "settings-unfinished": (
@@ -143,6 +148,7 @@ SENTENCES: Mapping[str, str] = {
     "files-differ": (
         "the quorate.toml of {nodes:spaced} differs from this node's; make them equal and restart those nodes"
     ),
+    # the cluster name is permanent
     "name-for-life": "the name of a cluster cannot be changed, and this one is called {name}",
     "costs-quorum": (
         "the nodes that are up would have {votes} of {total} votes, and {needed} are needed: everything would stop; start the others first"
@@ -150,11 +156,12 @@ SENTENCES: Mapping[str, str] = {
     "node-runs": "{node} is a member; stop it first (on {node}: quorate stop)",
     "node-left-serving": "services ran on when {node} left the cluster; stop them, or fence it, before it is removed",
     "node-joins": "{node} is up and has not joined yet; try again in a moment",
-    "node-may-act": (
+    "node-may-act": (  # an offline node may still use the old settings
         "{node} is away and not known to be off, so it may still act by the former settings; start it, fence it, or confirm that "
         "it is off (stonith_admin --confirm {node})"
     ),
     "still-in-ring": "Corosync still runs on {nodes:spaced}; stop it there first: systemctl stop corosync",
+    # an engine change cannot be combined with other changes
     "engine-alone": "the engine must be changed separately: run `quorate engine {engine}`, then change the rest",
     "engine-under-way": "the engine is already being changed; check `quorate settings` in a moment",
     "engine-needs-all": (
@@ -164,7 +171,7 @@ SENTENCES: Mapping[str, str] = {
     "engine-not-begun": (
         "{nodes:spaced} left the cluster just before the engines would have changed; {former} stays in use"
     ),
-    "engine-not-met": (
+    "engine-not-met": (  # the engine change was rolled back
         "the nodes did not form a cluster on {engine} within {meet_ms:seconds}; {former} is back, and the logs say more"
     ),
     "engine-missed": (
@@ -179,7 +186,7 @@ SENTENCES: Mapping[str, str] = {
         "{node} would be a remote node, and {nodes:spaced} runs an older release, which does not support remote "
         "nodes; upgrade it first"
     ),
-    "no-settings": "these are no settings: {error}",
+    "no-settings": "these are no settings: {error}",  # the settings cannot be decoded
     "unset": "attribute {name!r} is not set",
     "unset-on": "attribute {name!r} is not set on {node}",
     "or-not-readable": "{problem}, or {user} may not read it (ACLs)",
@@ -197,8 +204,9 @@ SENTENCES: Mapping[str, str] = {
     "alive-no-removal": "{node} is alive: {sign}. It was not removed; first stop it there (`quorate stop`), or use --force",
     "alive-fence-it": "{node} is a member and alive; fence it instead (stonith_admin --fence {node})",
     "remote-has-name": "{node} is a remote node of this cluster; a member needs a name of its own",
+    # the request is not for this part of the manager
     "not-of-core": "the manager's core does not answer this",
-    "fault": "the request cannot be carried out ({kind}: {error})",
+    "fault": "the request cannot be carried out ({kind}: {error})",  # an internal error
     # Outcomes of applying an entry of the replicated log.
     # here the epoch is the number of the current membership
     "epoch-young": "the epoch is not durable on a majority yet",
@@ -207,7 +215,7 @@ SENTENCES: Mapping[str, str] = {
     "booted": "{node} has booted since",
     "booted-late": "{node} has booted since; this says nothing of it now",
     "no-request": "no such request",
-    "settled": "settled before",
+    "settled": "settled before",  # the request was already resolved
     # the grace is the time that the cluster waits for an absent manager
     "no-grace": "{node} is not in its grace",
     "not-absent": "{node} is not absent any more",

@@ -3,19 +3,13 @@
 Each key is the code of a log entry. A code may have several templates, and `model/words/reports` uses the first one
 whose fields are all present. A template that is only {text} or {what} shows a message that was worded elsewhere.
 
-Terms:
-- manager: quorate's main daemon.
-- engine: the membership layer. A view is one membership.
-- epoch: the version number of the cluster-wide settings, or of a key.
-- arbiter: a third party, such as a lock service or a quorum disk, that helps to decide which partition may continue.
-  Its grant is its vote.
-- promise: a node's guarantee to self-fence within a stated time when a majority of the votes does not answer it. Each
-  such answer is a renewal.
-- takeover: failover. A "word" is an operator's decision about one.
+The manager is quorate's main daemon, and the engine is the membership layer. An epoch is the version number of the
+cluster-wide settings, or of a key. An arbiter is a third party, such as a lock service or a quorum disk, that helps to
+decide which partition may continue. A promise is a node's guarantee to self-fence within a stated time when a majority
+of the votes does not answer it.
 
-In codes, "lapsed" means expired, "letter" means poison pill, and "head-start" means fencing delay. Codes that begin
-with "wire-" are about faulty heartbeat traffic, and those that begin with "cause-" give the diagnosed cause of a link
-failure. In both, {peer} is the other node.
+Codes that begin with "wire-" are about faulty heartbeat traffic, and those that begin with "cause-" give the diagnosed
+cause of a link failure. In both, {peer} is the other node.
 
 Alert agents receive some of these texts in CRM_alert_desc, and those must never change
 (tests/golden/messages/stored.txt).
@@ -41,7 +35,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "Advice: {advice}",
         "The engine uses the settings of epoch {epoch}: {nodes} nodes, token {token_ms} ms",
     ),
-    "silence-allowed": (
+    "silence-allowed": (  # the adaptive token timeout has changed
         "A node is declared lost after {wait_ms} ms of silence, given the current state of the links (token_ms is "
         "{token_ms})",
     ),
@@ -53,6 +47,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "corosync-found": ("Corosync answers",),
     "corosync-unchanged": ("Corosync is not using the current settings: {error}",),
     "not-safe-yet": ("Not safe yet: {what}. {remedy}; `quorate doctor` says more",),
+    # "facts" are the previous manager's saved state
     "facts-unreadable": ("The state saved by this node's previous manager cannot be read ({text}): it is rebuilt",),
     "log-file": ("{file} cannot be written ({error}): the log goes to standard error",),
     "engine-gone": ("The engine is gone: {cause}",),
@@ -72,6 +67,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "The manager of {node} is gone; for {grace_ms} ms nothing moves, then its node is fenced",
         "The manager is absent: {cause}",
     ),
+    # the grace period has expired
     "manager-lapsed": ("The manager of {node} has been gone for {grace_ms} ms: the node counts as lost",),
     "manager-killed": ("The manager showed no sign of life for {age_ms} ms and is killed; it is restarted",),
     "manager-fails": (
@@ -111,26 +107,27 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "disk-read-only": ("An error has made the file system {place} read-only",),
     "disk-frozen": ("The disk of {place} has not answered for half a minute",),
     "disk-suspended": ("The disk of {place} has been suspended for half a minute",),
-    "disk-well": ("The disk of {place} works again",),
+    "disk-well": ("The disk of {place} works again",),  # the disk has recovered
     "disk-fails": ("Quorum disk {arbiter}: {error}",),
     "disk-works": ("Quorum disk {arbiter} can be read and written",),
     # a slot is one node's part of the disk
     "disk-slot": ("Quorum disk {arbiter}: the slot of {node} {cause}",),
     "disk-peer-lives": ("{node} writes to quorum disk {arbiter}: it is alive",),
     "disk-peer-silent": ("{node} does not write to quorum disk {arbiter} any more",),
-    "disk-foreign": ("Quorum disk {arbiter}: {cause}",),
-    "disk-letter": ("This node is told to self-fence ({how}) by {cause}",),
+    "disk-foreign": ("Quorum disk {arbiter}: {cause}",),  # another machine writes to this node's slot
+    "disk-letter": ("This node is told to self-fence ({how}) by {cause}",),  # a "letter" is a poison pill
     "watchdog-armed": ("{device} is armed: this node is reset if the watchdog is not fed for {timeout_ms} ms",),
     "watchdog-slower": (
         "{device} cannot wait as little as {wanted_ms} ms and waits {timeout_ms} ms, so a failover takes longer",
     ),
     "watchdog-stays": ("{device} {why}",),
+    # a reset is unavoidable
     "watchdog-strikes": ("{device} cannot be disarmed (nowayout): this node is reset within {timeout_ms} ms",),
     "watchdog-fed": ("{device} is fed again",),
     "watchdog-starves": (
         "No sign of life from {names}: the watchdog is no longer fed and resets the node within {timeout_ms} ms",
     ),
-    "renewal-late": (
+    "renewal-late": (  # a "renewal" is an answer from a majority of the votes
         "A majority of the votes has not answered for {age_ms} ms: this node self-fences in {left_ms} ms if it still runs a service",
     ),
     "renewal-back": (
@@ -145,6 +142,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{what} could not be made durable: {error}",
         "This node cannot keep the configuration and leaves the group: {error}",
     ),
+    # the reserved disk space is in use
     "storage-low": ("Changes are stored in the room kept back for a full disk: {text}",),
     "run-directory-full": (
         "The run directory {directory} is full or cannot be written: {error}. Services keep running; free some space",
@@ -156,6 +154,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "stored-state": ("{text}",),
     "journal-record": ("A change in the journal could not be applied and the later ones are ignored: {text}",),
+    # a "fork" is a configuration that has diverged from the cluster's
     "fork-kept": ("A configuration that the cluster has not chosen is kept as {file}",),
     "history-failed": ("The configuration history is not written ({error}); the configuration itself is safe",),
     "recording-ended": (
@@ -167,7 +166,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "link-down": ("{peer} is not heard on link {link} any more: {cause}",),
     "link-open": ("Link {link} is open again",),
     "link-fault": ("Link {link}: {cause}; it is tried again until it works",),
-    "view-changed": (
+    "view-changed": (  # a "view" is a membership
         "The membership is now {members}; up: {nodes}; lost: {lost}",
         "The membership is now {members}; up: {nodes}",
     ),
@@ -240,7 +239,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "mtu-restored": ("Large packets pass again between this node and {peer} on link {link}",),
     "wire-not-open": ("This node runs without link {link}, and tries every second to open it: {cause}",),
-    "wire-proving": (
+    "wire-proving": (  # a flapping link is on probation
         "{peer} is reachable again on link {link}, which failed {times} times lately: it is used again when it has "
         "been stable for another {seconds} s; check its cables and plugs",
     ),
@@ -262,6 +261,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "cause-own-address-twice": (
         "Another machine ({macs}) has this node's address {own} of link {link}; give each machine its own address",
     ),
+    # an address conflict is over
     "address-single": ("This node's address {own} of link {link} is no longer used by another machine",),
     "cause-peer-address-twice": (
         "Two machines ({macs}) have the address {address} of {peer} on link {link}; give each machine its own address",
@@ -328,7 +328,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "No other node is found on {former}, so this node tries {engine}: the last change of the engine did not "
         "complete on all nodes",
     ),
-    "engine-back": ("The engine was not changed: {problem}",),
+    "engine-back": ("The engine was not changed: {problem}",),  # the engine change was rolled back
     "settings-not-active": ("The agreed settings are not active on this node yet: {problem}",),
     "settings-not-kept": ("The cluster's settings cannot be written to this node's files ({file}): {error}",),
     "file-edited": (
@@ -351,6 +351,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "entry-refused": (
         "A request that this version cannot execute was refused on every node ({entry}): {fault}; please report it",
     ),
+    # the replicated state is fetched again
     "replica-differs": ("This node's state differs from that of {from}: it is taken anew",),
     "attribute-lost": ("{name} of {node} could not be written: too many updates are queued; set it again",),
     "arbiter-says": ("Arbiter {arbiter}: {verdict}; {detail}", "Arbiter {arbiter}: {verdict}"),
@@ -358,7 +359,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "arbiter-silent": ("Arbiter {arbiter} gives no answer: {detail}",),
     "arbiter-answers": ("Arbiter {arbiter} answers again",),
     "arbiter-word-unknown": ("A log entry about arbiter {arbiter} is from a newer version and is skipped",),
-    "keep-lapsed": (
+    "keep-lapsed": (  # this node's own promise has expired
         "A majority of the votes has not answered for {age_ms} ms, and this node has promised to run no service after {off_ms} ms: it "
         "self-fences",
     ),
@@ -366,13 +367,14 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "promises-unreadable": (
         "The stored promises to self-fence cannot be read ({error}). This node keeps the shortest promise until it has stated a new one",
     ),
-    # nodes that counted as stopped no longer do
+    # Nodes that counted as stopped no longer do. An arbiter's grant is its vote.
     "settled-no-more": ("{nodes} may have had the grant of {arbiter} in the meantime, and counts as lost again",),
     "taken-for-off": ("The other nodes assume that this node is off, and {resources} still runs here: it self-fences",),
     "return-awaited": (
         "{node} left the cluster while services ran there that are managed again: it has {patience_ms} ms to come "
         "back before it is fenced",
     ),
+    # a lost node's promise has expired
     "right-lapsed": ("The promise of {node} to self-fence has expired: its services can fail over",),
     "electorate-changes": ("The voting nodes are now {voters}: {why}",),
     "scheduler": ("The scheduler warns: {text}",),
@@ -404,6 +406,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "no-service-groups": (
         "Services have no control groups here ({why}): only the main process of each service is known",
     ),
+    # leftover processes were killed
     "stop-ended-more": ("{resource} is stopped; its agent had left processes running, which were killed: {processes}",),
     "stop-left-others": (
         "{resource} is stopped; processes that were started with it are still running, and are left alone: {processes}",
@@ -420,12 +423,12 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "fencing-postponed": (
         "{target} is not fenced yet ({cause}): the failover is waiting for a timeout or an operator",
     ),
-    "fencing-head-start": (
+    "fencing-head-start": (  # "head start" is the fencing delay
         "{target} is fenced {delay_ms} ms from now: this fencing delay lets it win a fence race if it is alive",
     ),
     "fencing-at-once": ("{target} is already powered off: the rest of its fencing delay is skipped",),
     "fencing-void": ("The fencing of {target} ({action}, by {executor}) is void: {reason}",),
-    "takeover": (  # the timeline of one failover
+    "takeover": (  # The timeline of one failover. "Takeover" means failover throughout.
         "Failover from {node}: [1] {lost}; [2] reset sent {sent}; [3] {off}; [4] no access by {node} from here on; "
         "[5] started: {started}; [6] neighbours notified (ARP): {announced}",
     ),
@@ -448,7 +451,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "fenced-and-alive": (
         "{device} (run by {executor}) confirmed that this node was fenced, but it is alive: {remedy}",
     ),
-    "fencing-refuted": (
+    "fencing-refuted": (  # the node survived its fencing
         "Device {device} reported {target} as off, but {target} kept running: it is not trusted for lost nodes "
         "until it has really fenced {target}",
     ),
@@ -463,6 +466,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "alerts-dropped": ("{number} alerts of {alert} to {recipient} were dropped: too many, or too old",),
     "alerts-journal": ("Alerts may be lost or sent twice after a restart: {file}: {error}",),
+    # {word} is an operator's decision about a failover
     "answer-taken": ("The answer {word} about {target} by {by} is submitted to the cluster's log",),
     "answer-refused": ("An answer was not acted upon ({code}): {error}",),
     "takeover-postponed": (

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "missing": "no secret {parameter} of {resource} on this node ({file} is missing)",
+    # the remedy for "missing"
     "set-or-bring": "set it with `cibsecret set`, or bring it here with `cibsecret sync` on a node that has it",
     "unread": "the secret {parameter} of {resource} cannot be read: {error}",
     "altered": "the secret {parameter} of {resource} on this node is not what was set (its digest differs)",
@@ -16,6 +17,7 @@ SENTENCES: Mapping[str, str] = {
     "superseded": "the change of {parameter} of {resource} did not take effect, because the node has a later one; run the command again",
     "too-many": "there are {most} secrets already",
     "delete-some": "delete some in {directory}",
-    "unkept": "the secret {parameter} of {resource} cannot be stored: {error}",
+    "unkept": "the secret {parameter} of {resource} cannot be stored: {error}",  # a write failed
+    # the node has no storage for secrets
     "no-place": "there is no place for secrets, and {parameter} of {resource} is one",
 }

@@ -1,4 +1,7 @@
-"""Short descriptions of the differences between two versions of the cluster's settings."""
+"""Short descriptions of the differences between two versions of the cluster's settings.
+
+{what} is "node", "link" or "arbiter". {former} is the value that is compared against.
+"""
 
 from __future__ import annotations
 

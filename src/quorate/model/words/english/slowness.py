@@ -13,10 +13,12 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "takes-long": "The {operation} of {resource} has taken more than {time} of its {limit}: {why}",
+    # the monitor timed out, but the service works
     "told": "The monitor did not complete within {time}, but the service answers its clients",
     "process": "{name} (PID {pid})",
     "nameless": "PID {pid}",
     "behind": "{what}; {why}",  # joins two causes
+    # appends a full file system to another cause
     "and-full": "{what}; users other than root had no room left on {places}",
     "stopped": "{process} was stopped by a signal, such as SIGSTOP",
     "traced": "{process} was held by {tracer}, as a debugger does",
@@ -24,22 +26,26 @@ SENTENCES: Mapping[str, str] = {
     "lock": "{process} waited for a lock on {file}, which {holders:and} held",
     "lock-of-unknown": "{process} waited for a lock on {file}",
     "database-lock": "{process} waited for a lock in the database",
-    "sleeps": "{process} slept, by its own wish for {time}",
-    "repeats": "{process} tried something again and again, and slept for {time} in between",
+    "sleeps": "{process} slept, by its own wish for {time}",  # a deliberate sleep
+    "repeats": "{process} tried something again and again, and slept for {time} in between",  # a retry loop
     "output": "{process} waited until {of} wrote something or closed its output",  # {of} is another process
+    # the agent waits for a server process to exit
     "serves": "the agent waited for the end of {process}, which waited for clients",
+    # CPU starvation
     "no-processor": "its processes were ready to run, but got only {percent} % of a processor",
     "busy": "its processes were working, with {percent} % of a processor",
     "no-memory-in-group": "{process} waited for memory, because its control group had reached its limit",
     "no-memory": "{process} waited for memory, because the machine had none free",
     "swapped": "{process} waited for memory that was swapped out to a disk",
     "sync": "{process} waited until all data was written to the disks (sync)",
+    # a page fault
     "page": "{process} waited for a part of its program, or of another file, to be read into its memory",
     "fifo": "{process} waited until another process opened the other end of {file}",
     "input": "{process} waited for input from {file}",
     "mounts": "{process} waited for the mount of {file}",
     "unmounts": "{process} waited until {file} was unmounted",
     "server-of-files": "{process} waited for the file server {source}, which is mounted on {point}",
+    # a file system that a process serves
     "file-system": "{process} waited for the program behind the file system {point} ({type})",
     "file-system-frozen": "{process} waited to write to {point}, whose file system was frozen (fsfreeze)",
     "disk": "{process} waited for the disk {device} ({file})",
@@ -48,7 +54,8 @@ SENTENCES: Mapping[str, str] = {
     "name-server": "{process} waited for an answer from the name server {peer}",
     "no-connection": "{process} waited for a connection to {peer}, which did not answer",
     "no-answer": "{process} waited for an answer from {peer}",
+    # sent data is not acknowledged
     "not-confirmed": "{process} waited for {peer}, which had not confirmed what was sent",
-    "takes-nothing": "{process} waited for {peer}, which took no more data",
+    "takes-nothing": "{process} waited for {peer}, which took no more data",  # the peer does not read
     "echo": "{process} waited for an answer to a ping",
 }

@@ -33,7 +33,7 @@ SENTENCES: Mapping[str, str] = {
     # the two nodes are synchronizing
     "meeting": "the store is still joining {node}; try again in a moment",
     "starting": "the store is starting; try again in a moment",
-    "never-met": (
+    "never-met": (  # the two nodes have never synchronized
         "this node has no store data yet. It gets it from {node}; a new store begins when both nodes have it in "
         "quorate.toml and have connected. Check {node}"
     ),
@@ -95,6 +95,7 @@ SENTENCES: Mapping[str, str] = {
     "held-by-command": (
         "a command on this node runs under the claim {node}, which ends with it. Stop the command instead"
     ),
+    # the reply to accept-loss when the store is not closed
     "is-open": "the store works: there is no loss to accept",
     "many-leases": "there are too many leases on this node",
     "many-claims": "there are too many claims; release some",
@@ -153,10 +154,12 @@ SENTENCES: Mapping[str, str] = {
     ),
     "set-wait-for-all": "Remove wait_for_all = false from the table [quorum]",
     # {scope} is the name of a Patroni cluster
+    # the timeout is too short
     "impatient": "Patroni's retry_timeout for {scope} is {seconds} s. So `quorate reload` can demote its primary",
     "be-patient": "Set it to {seconds} or more: patronictl edit-config -s retry_timeout={seconds}",
     "silent": "The store of this node does not answer",
     "see-log": "See the log of the node",
+    # diverged data was saved to a file
     "values-aside": "This node's store data was superseded; it is saved in {path}",
     "look-and-delete": "Check whether anything is missing, then delete {path}",
     # Errors in the table [store] of quorate.toml, and their remedies.

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
+    # {doing} is the current step
     "runs": "An update runs: {doing} ({done} of {count} {count:node is|nodes are} done)",
     # Inserted into "runs" as {doing}.
     "surveying": "the nodes are checking for new packages",
@@ -25,25 +26,25 @@ SENTENCES: Mapping[str, str] = {
     "returning": "{node} accepts services again",
     "watching": "the services on {node} are being observed",
     "finishing": "the services are moving to their configured nodes",
-    "and-then-ends": "{doing}; the run ends when {node} is back",
+    "and-then-ends": "{doing}; the run ends when {node} is back",  # wraps {doing} if the run is ending
     "awaits-window": "An update waits for its window, {window}",
     "awaits-release": (
         "An update waits, because the release of {nodes:listed} is too old for it. \nUpgrade there, or run "
         "`quorate update abandon`"
     ),
-    "is-held": (
+    "is-held": (  # paused
         "An update is paused after {done} of {count} nodes. \nWhen you have checked them, run `quorate update resume`"
     ),
     "is-stopped": (
         "An update has stopped: {cause}{left}. \nFix that, then run `quorate update resume` or `quorate update abandon`"
     ),
-    # Inserted into "is-stopped" as {left}.
+    # The state in which the stopped update has left a node. Inserted into "is-stopped" as {left}.
     "stays-empty": ". {node} runs no services",
     "unchecked": ". {node} has new packages, and has not passed all checks",
     "is-done": "The update of {count} {count:node|nodes} is done",
     "is-abandoned": "The update was abandoned after {done} of {count} {count:node|nodes}",
     "is-rebooting": "{node} is rebooting at the request of its operating system. Other reboots wait until it is back",
-    # Inserted into "is-stopped" and "not-well" as {cause}.
+    # Why an update stops or cannot start. Inserted into "is-stopped" and "not-well" as {cause}.
     "fenced": "{node} is being fenced",
     "missing": "{node} is not in the cluster",
     "booted": "{node} has rebooted unexpectedly",
@@ -55,7 +56,8 @@ SENTENCES: Mapping[str, str] = {
     "told": "{node}: {problem}",  # a problem that the node has reported
     "slow": "{node} has not completed its step within {seconds} s",
     "window-over": "the window is too short for {node}",
-    "restless": "the cluster has not become idle within {seconds} s",
+    "restless": "the cluster has not become idle within {seconds} s",  # the cluster stays busy
+    # drained services found no other node
     "no-place": "{services:several} did not start on any node other than {node}",
     "not-empty": "{node} still ran services after {seconds} s",
     "not-installed": "the update of {node} has failed: {problem}",
@@ -63,7 +65,7 @@ SENTENCES: Mapping[str, str] = {
     "late": "{node} is not back after {seconds} s, and its packages may be half installed",
     "interrupted": "the installation on {node} was interrupted, and its packages may be half installed",
     "down": "{services:several} {services:does|do} not run any more",
-    # Refusals.
+    # Why a request to start or control an update is refused.
     "no-run": "There is no such update; `quorate update status` shows the last one",
     "not-stopped": "The update has not stopped; `quorate update status` shows what it does",
     "only-planned": "This update was never started; run `quorate update abandon`, and start again",
@@ -72,14 +74,14 @@ SENTENCES: Mapping[str, str] = {
     ),
     "reboots": "{node} is rebooting; start when it is back",
     "no-node": "There is no node {node} to update; there {nodes:is|are} {nodes:several}",
-    "not-well": "The cluster is not healthy enough for an update: {cause}",
+    "not-well": "The cluster is not healthy enough for an update: {cause}",  # the cluster is unhealthy
     "too-old": "The release of {nodes:listed} is too old for this update; upgrade quorate there by hand first",
-    "overtaken": "The update has just changed; try again",
+    "overtaken": "The update has just changed; try again",  # a concurrent change came first
     "unmanaged": (
         "{services:several} on {node} {services:is|are} not managed, so the node cannot be drained; end the "
         "maintenance first"
     ),
-    "only-place": (
+    "only-place": (  # This and the next two: updating {node} would cause an outage.
         "{services:several} can run only on {node}; `quorate explain {first}` says why, and `--may-stop {first}` "
         "accepts the outage"
     ),

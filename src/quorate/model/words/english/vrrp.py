@@ -5,18 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "file-of": "{file} of {node}",
+    "file-of": "{file} of {node}",  # where a problem was found
     "correct-it": "correct it",
     "no-utf8": "this is UTF-16, which keepalived cannot read: save the file as UTF-8",
+    # invisible characters
     "unseen": "this line contains {characters:row}, which keepalived treats as a letter: type the line again",
+    # an invalid ~SEQ or ~LST loop
     "no-sequence": "{text!r} cannot be parsed: ~SEQ needs (NAME, START, STEP, END), ~LST (NAME, VALUE, ...)",
-    "marked": (
+    "marked": (  # a byte order mark
         "it begins with a byte order mark, so keepalived does not recognize the line: save the file as UTF-8 without it"
     ),
     "too-long": "with its definitions and what it includes it is longer than {most} bytes: the rest is not read",
     "includes-itself": "{file} is nested too deeply: does a file include itself?",
+    # a missing include file
     "not-here": "{file} is missing: copy it, or replace the include with its content",
-    "lone-quote": 'an unmatched "',
+    "lone-quote": 'an unmatched "',  # this and the next two: unbalanced quotes or braces
     "lone-end": "a }} without its {{",
     "lone-begin": "a {{ without its }}",
     "nameless-block": "a block without a name",
@@ -31,7 +34,8 @@ SENTENCES: Mapping[str, str] = {
     "no-seconds": "{name} {value}: it must be a number of seconds",
     "no-address": "{value} is not an address",
     "no-instance": "there is no vrrp_instance in the keepalived.conf of {node}: it would never hold an address",
-    "add-instance": "name the right file, or add the instance",
+    "add-instance": "name the right file, or add the instance",  # the remedy for "no-instance"
+    # From here on, each problem is followed by its remedy. {one} and {other} are two instances or two nodes.
     "router-id-twice": "on {node} the instances {one} and {other} share virtual_router_id {id} on {interface}",
     "own-router-id": "give each instance of a network its own",
     "router-id-clash": (
@@ -42,7 +46,7 @@ SENTENCES: Mapping[str, str] = {
         "{instance}: virtual_router_id is {id} on {one} and {other_id} on {other}: each ignores the other, so both "
         "become master and hold the address"
     ),
-    "not-given": "not given",
+    "not-given": "not given",  # stands for a value that is not configured
     "same-router-id": "give both the same virtual_router_id",
     "version-mismatch": "{instance}: VRRP version {version} on {one} and {other_version} on {other}: neither understands the other",
     "same-version": "give both the same version",

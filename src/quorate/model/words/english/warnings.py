@@ -16,7 +16,7 @@ SENTENCES: Mapping[str, str] = {
         "Resource start-up disabled since no fencing resources have been defined. Either configure some or disable "
         "fencing with the fencing-enabled option. NOTE: Clusters with shared data need fencing to ensure data integrity"
     ),
-    "held": (
+    "held": (  # a resource stays blocked, because its node has left and cannot be fenced
         "{resource} is not started elsewhere: {node} left the cluster while it ran there; start the cluster software there, or confirm "
         "that the machine is off (stonith_admin --confirm {node})"
     ),
@@ -24,6 +24,7 @@ SENTENCES: Mapping[str, str] = {
     "node-ping": "node {node} is of type 'ping', which is no longer supported",
     "state-without-id": "a <node_state> without an id is ignored",
     "state-unknown": "node '{node}' is in the status section, but not in the configuration",
+    # this and the next: resource discovery settings that have no effect
     "discovery-cluster": "resource-discovery-enabled is for remote and guest nodes; it is ignored on cluster node {node}",
     "discovery-remote": "resource-discovery-enabled is ignored on remote node {node}, since fencing is disabled",
     "shutdown-blocked": "cannot shut down {node} because {resource} cannot be stopped",
@@ -33,8 +34,10 @@ SENTENCES: Mapping[str, str] = {
     "id-ref": "id-ref='{reference}' names no <{element}>",
     "rule": "{problem}; it counts as not met",
     "no-date": "'{value}' is not a date",
+    # an invalid utilization value
     "amount": "utilization {name} of {owner}: '{value}' is not a whole number; it counts as 0",
     "expression": "expression '{name}': '{value}' is not a valid {type}; it is compared as text",
+    # an invalid duration
     "span": "{name} of {owner}: '{value}' is not a duration (such as 10min); it counts as 0",
     "operation-time": "operation {operation} of {owner}: {name} '{value}' is not a duration (such as 30s); {effect}",
     # Inserted into "operation-time" as {effect}.
@@ -54,7 +57,7 @@ SENTENCES: Mapping[str, str] = {
     "no-template": "'{resource}' uses template '{template}', which does not exist",
     "meta-value": "'{value}' is not a valid value for {name} (resource {resource})",
     "meta-number": "'{value}' is not a number: {name} of {resource} counts as 0",
-    "threshold": "migration-threshold of {resource} must not be negative",
+    "threshold": "migration-threshold of {resource} must not be negative",  # a negative migration-threshold
     "requires": "'{value}' is not a valid value for requires (resource {resource}); using {instead}",
     "requires-fencing": "{resource} requires fencing, but fencing is disabled",
     "unfencing-of-device": "requires=unfencing of {resource}: a fence device cannot have that; using quorum",
@@ -78,6 +81,7 @@ SENTENCES: Mapping[str, str] = {
     "location-pattern": "location constraint '{name}': '{pattern}' is not a pattern ({error})",
     "location-rule-met": "location constraint '{name}', rule '{rule}': {problems:clauses}; the rule counts as met",
     "location-rule-not-met": "location constraint '{name}', rule '{rule}': {problems:clauses}; the rule counts as not met",
+    # both sides are sets of resources
     "colocation-collections": "colocation constraint '{name}' is ignored: both sides are templates or tags; use a colocation set",
     "colocation-symmetrical": "colocation constraint '{name}': symmetrical is ignored",
     "colocation-loop": (

@@ -39,7 +39,7 @@ SENTENCES: Mapping[str, str] = {
     "quorum": "the cluster has no quorum ({subject}={detail})",
     "ticket": "ticket {resource} is {detail} (constraint {subject})",  # {detail} is the state of the ticket
     "option": "the cluster option {subject}",
-    "asymmetric": "{subject} is off, and no location allows the node",
+    "asymmetric": "{subject} is off, and no location allows the node",  # an opt-in cluster
     "utilization": "the node has no capacity left (utilization){detail}",
     "promotion": "chosen for promotion{points}",
     "no-node": "no node may run it (see below)",
@@ -82,6 +82,7 @@ SENTENCES: Mapping[str, str] = {
     "if-device": "if there were a fence device",
     "if-set": "if {subject} were set",
     "if-cleaned-up": "if the cause of the failures of {subject} on {node} were fixed, and then they were cleaned up",
+    # the cause of the failures is known
     "if-mended": "if this were fixed: {cause}; and then the failures of {subject} on {node} were cleaned up",
     "if-not-standby": "if {node} were not in standby",
     "if-standby": "if {node} were put in standby",

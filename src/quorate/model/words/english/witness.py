@@ -1,10 +1,8 @@
 """The witness's reasons for granting or refusing its vote, or a request to power off a node.
 
-The witness is an arbiter: a tie-breaker service outside the cluster (`core/witness`). In these texts:
-- side: a partition.
-- grant: the permission to continue, which one partition holds at a time. {holder} is the node that holds it.
-- contest: the period in which partitions ask for a grant that nobody holds.
-- cut: powered off.
+The witness (`core/witness`) is a tie-breaker service outside the cluster. It gives one partition at a time the
+permission to continue, called the grant. {holder} is the node that holds the grant. In the texts, a "side" is a
+partition, and to "cut" a node is to power it off.
 
 Arbiter answers and fencing results go into the replicated log, so these texts are stored and must never change
 (tests/golden/messages/stored.txt).
@@ -15,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
+    # A contest is the period in which partitions ask for a grant that nobody holds.
     "no-contest": "there is no contest: ask anew",
     "preferred": "the side of {holder} is preferred",
     "goes-on-without": "the side of {holder} ({members:row}) goes on without {node}; {said}",
@@ -25,10 +24,12 @@ SENTENCES: Mapping[str, str] = {
     # target.
     "own-power": "a node does not cut its own power here",
     "cut-already": "{node} was cut already and has not been heard since",
+    # the requester is not in the holder's partition
     "not-of-side": "the side of {holder} holds the grant, and {node} is not of it",
     "by-holder": "asked for by {node}, whose side holds the grant",
     "just-started": "the witness has just started: a grant that it no longer knows may be out",
     "side-unknown": "{node} has written nothing lately, so its side is not known",
+    # the requester and the target are in the same partition
     "of-its-side": "asked for by {node}, whose side has {target} in it",
     "by-majority": "asked for by {node}, whose side is more than half of the cluster",
     "no-grant": "nobody holds the grant: the side of {node} must acquire it first",

@@ -63,7 +63,7 @@ def _restore_cib(day: Day, saved_cib: bytes, was_healthy: bool, when: str) -> st
         day.wait(10, 10)
     if not day.wait_idle(IDLE_TIMEOUT_NS) and was_healthy:
         raise Violation(
-            "late-rest",
+            "late-rest",  # the cluster became idle too late
             f"a backup was brought back {when}, and {IDLE_TIMEOUT_NS // SECOND} s later: {idle.busy_reason(day.cluster)}",
         )
     return f"a backup is brought back {when}: {answers}"

@@ -93,7 +93,9 @@ def bundle_stop_fails(day: Day) -> str:
 
 
 def bundle_looked_for(day: Day) -> str:
-    """Clear the history of a part of a replica, as a cleanup or refresh does. Nothing may be restarted because of it."""
+    """Clear the operation history of a part of a replica, as a cleanup or refresh does, so that it is probed again.
+    Nothing may be restarted because of it.
+    """
     if not day.wait_healthy() or (guest := _pick_container(day)) is None:
         return ""
     (host,) = day.cluster.owners(guest.container)
@@ -112,6 +114,7 @@ def bundle_looked_for(day: Day) -> str:
             day.cluster.remotes[name].machine.services.get(resource) is not service
             for resource, service in old_services.items()
         ):
+            # an unnecessary stop
             day.fail(description, f"the service in {name} was stopped", "stopped-in-vain")
     if was_promoted and not guest.machine.services[BUNDLED_RESOURCE].is_promoted:
         day.fail(description, f"the service in {guest.name} was demoted", "stopped-in-vain")
@@ -141,7 +144,7 @@ def bundle_shrinks(day: Day) -> str:
     is_deleted = day.rng.random() < 0.5
     day.cluster.observers.append(checker := _StopOrderChecker(day))
     if is_deleted:
-        day.crm(f"configure delete --force box {BUNDLED_RESOURCE}")
+        day.crm(f"configure delete --force box {BUNDLED_RESOURCE}")  # "box" is the bundle's id
     else:
         day.write_section("resources", bundle_xml.replace('replicas="2"', 'replicas="1"'))
     day.wait(1_000, 1_000)

@@ -1,11 +1,9 @@
 """`quorate simulate --daily`: the table of all daily scenarios, and the command that runs many seeds and reports their
 violations.
 
-Each seed is one `Day`: a simulated cluster on which an administrator's routine work (the scenarios) is done while
-invariants are checked. A mutant (`Bug`) is a bug that is patched in on purpose, to prove that the checks catch it.
-
-`kinds` and `acts` are names of scenarios. `pieces` are names of the services that the configuration must contain (see
-`configuration`).
+Each seed simulates one day: an administrator's routine work (the scenarios) is done on a cluster while invariants are
+checked. A mutant is a bug that is patched in on purpose, to prove that the checks catch it. A *piece* is a named part
+of the cluster's configuration, such as a database (see `configuration`).
 """
 
 from __future__ import annotations

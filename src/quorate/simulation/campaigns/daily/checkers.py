@@ -57,7 +57,7 @@ class OwnerChecker(Observer):
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        # Resources that were cloned at some time, which are checked only at rest. Never iterated.
+        # Resources that were cloned at some time. They are checked only when the cluster is idle. Never iterated.
         self.was_shared: set[str] = set()
         self.is_split_brain_accepted = False  # The operator has explicitly accepted the risk of split brain.
 
@@ -82,10 +82,10 @@ class OwnerChecker(Observer):
 
 
 class OrderChecker(Observer):
-    """Checks that a resource ordered after a start or a promotion starts only when that has really finished, whoever
-    requested it.
+    """Checks order constraints: a resource may start only when the start or promotion that it depends on has really
+    finished, whoever requested that action.
 
-    A lost node that counts as off without fencing, by the operator's decision, is exempt: whatever still runs there is
+    The operator may decide that a lost node counts as off without fencing. Actions that still run on such a node are
     ignored.
     """
 
@@ -150,16 +150,17 @@ def _primitives_in(configuration: Any, id: str | None) -> set[str]:
 
 
 class FencingChecker(Observer):
-    """Checks that no healthy node is fenced or self-fences. Call `excuse` for a node that has had a fault for which it
-    may be fenced.
+    """Checks that no healthy node is fenced or self-fences.
+
+    A scenario calls `excuse` for a node that has had a fault for which it may be fenced. Such a node is *excused*.
     """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
         self._excused: set[str] = set()  # Never iterated.
         self._excused_at = -SETTLED_NS
-        # Nodes that left cleanly, but that nobody remembers leaving, because all nodes that saw it have left too. Never
-        # iterated.
+        # Nodes that left cleanly, but whose departure no member remembers, because all nodes that saw it have left too.
+        # Never iterated.
         self._forgotten: set[str] = set()
 
     def excuse(self, *nodes: str) -> None:
@@ -173,7 +174,7 @@ class FencingChecker(Observer):
         return self._cluster.world.now - self._excused_at >= SETTLED_NS
 
     def clear_excuses(self) -> None:
-        """Clear all excuses, because the cluster is healthy again."""
+        """Allow no node to be fenced any more, because the cluster is healthy again."""
         self._excused.clear()
 
     def on_power_lost(self, node: str) -> None:
@@ -188,8 +189,9 @@ class FencingChecker(Observer):
             self.excuse(node)
 
     def on_report(self, node: str, report: fx.Report) -> None:
-        """Track forgotten nodes: a cluster that restarts knows nothing of a missing node, and fences it
-        (`startup-fencing`).
+        """Record the nodes whose clean departure the cluster has forgotten.
+
+        A cluster that restarts knows nothing of a missing node, and fences it (`startup-fencing`).
         """
         if report.code != "view-changed":
             return
@@ -290,10 +292,10 @@ class FenceRaceChecker(Observer):
             self._requests[target] = (self._cluster.world.now, requester)
 
     def on_power_lost(self, node: str) -> None:
-        """Check for mutual fencing.
+        """Check that two nodes have not fenced each other.
 
-        A request that the device did not execute promptly has failed, and one that was made after the next boot has a
-        different cause. Neither counts.
+        Two kinds of request are ignored. One that the device did not execute promptly has failed. One that a node made
+        after it was fenced and had booted again has a different cause.
         """
         now = self._cluster.world.now
         requested_at, requester = self._requests.pop(node, (0, ""))

@@ -125,6 +125,7 @@ def chain(names: Sequence[str], rng: random.Random) -> Piece:
 
 
 def plain(names: Sequence[str], rng: random.Random) -> Piece:
+    """Return a single primitive with a random agent."""
     agent = rng.choice(("Service", "Reloads", "ReloadsOld", "Address", "Heavy"))
     return Piece(
         id="one", xml=format_primitive("one", agent, {"ip": "10.0.0.7"} if agent == "Address" else {"setting": "a"})
@@ -223,7 +224,7 @@ def format_cib(
 def draw_configuration(
     names: Sequence[str], rng: random.Random, required_names: Sequence[str] = (), has_remote: bool = False
 ) -> bytes:
-    """Draw the configuration for a seed. `required_names` names pieces that must be included."""
+    """Draw the configuration for a seed. It includes the pieces that are named in `required_pieces`."""
     sampled_builders = rng.sample(PIECES, rng.choice((2, 2, 3)))
     required_builders = [make for make in PIECES if make.__name__ in required_names and make not in sampled_builders]
     pieces = [make(names, rng) for make in [*required_builders, *sampled_builders][:3]]

@@ -85,6 +85,7 @@ def device_fails(day: Day) -> str:
         PowerCut(node=owner).inject(day.cluster)
     day.wait(broken_s * 1_000, broken_s * 1_000)
     if not is_cut and not day.cluster.all_nodes[owner].machine.is_on and (new_owners := day.cluster.owners(resource)):
+        # the failover did not wait for fencing
         day.fail(f"{owner} is lost and could not be fenced", f"{resource} is active on {new_owners[0]}", "not-awaited")
     fault.repair(day.cluster)
     # Each pause between two attempts is as long as all earlier ones together.
@@ -140,10 +141,10 @@ def remove_sbd_device(day: Day) -> None:
 def dies_meanwhile(day: Day) -> str:
     """Crash a service while the fencing of an unrelated lost node hangs. Its recovery must not wait for that fencing."""
     if (
-        # With a remote node, the service may belong there, and the node that takes over its connection waits for the
-        # fencing.
+        # With a remote node, the service may belong there. The node that takes over that remote node's connection must
+        # wait for the fencing.
         day.cluster.remotes or not day.wait_healthy()
-    ):  # The service may belong on the remote node, whose new host waits for the fencing.
+    ):
         return ""
     configuration = configuration_of(day)
     is_sticky = configuration is not None and configuration.xpath(
@@ -168,7 +169,7 @@ def dies_meanwhile(day: Day) -> str:
 
 
 def without_defence(day: Day) -> str:
-    """Disable fencing and quorum, as a widely copied article does, and cut a node off.
+    """Disable fencing and quorum, as a widely copied article recommends, and cut a node off.
 
     Nothing may run twice, unless the operator has explicitly accepted that risk.
     """

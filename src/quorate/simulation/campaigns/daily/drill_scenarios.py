@@ -3,8 +3,8 @@ while something else fails.
 
 A drill moves a service from its original ("home") node to a target node and back, by a constraint with date rules. The
 service must return home even if the drill is abandoned. The scenario writes the same constraint as `quorate drill`
-(`model/cib/detour`), but nothing measures the drill or removes the constraint. In every third drill (a "hard" one) the
-home node's power is cut, and it boots at once.
+(`model/cib/detour`), but nothing measures the drill or removes the constraint. In about one drill in three (a "hard"
+one) the home node's power is cut, and it boots at once.
 
 A `Day` is one simulated run with its cluster and helpers.
 """
@@ -28,7 +28,6 @@ LATE_MARGIN_S = 45  # Time for the cluster to check the wall clock, and for the 
 EARLY_MARGIN_S = 2  # The nodes' wall clocks do not tick over at the same instant.
 HARD_DRILL_EXTRA_S = 60  # The extra time of a hard drill, in which the home node is fenced and boots.
 MARKER_ATTRIBUTE = "drill-simulated"  # The transient attribute that the home node loses when its power is cut.
-# the names of the other scenarios that may disturb a drill
 FAULT_NAMES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 

@@ -75,6 +75,7 @@ def upgrade_with_ticket(day: Day) -> str:
         and day.wait_idle()
         and not day.cluster.owners("branch")
     ):
+        # the code means an unnecessary stop
         day.fail(f"all nodes were upgraded while {TICKET} was granted", "branch was stopped", "stopped-in-vain")
     return f"all nodes are upgraded together while {TICKET} is granted"
 
@@ -112,8 +113,8 @@ def _check_ticket(day: Day, is_grant: bool) -> None:
     """Check that the cluster has applied what it confirmed to booth. Otherwise two sites, or none, would run the
     service.
 
-    A grant may be lost with the node that accepted it, if that node loses a two-node fence race just then. That is
-    safe: nothing runs without the ticket, and booth grants it again.
+    A grant may be lost if the node that accepted it loses a two-node fence race just then. That is safe: nothing runs
+    without the ticket, and booth grants it again.
     """
     incarnations = {name: (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()}
     dc = idle.find_dc(day.cluster) if day.wait_idle() else None
@@ -165,7 +166,7 @@ def _check_scheduler_quiet(day: Day) -> None:
         day.fail(
             "an agent writes the same attribute again and again",
             f"{run_count} plans were made for it",
-            "planned-in-vain",
+            "planned-in-vain",  # unnecessary scheduler runs
         )
 
 

@@ -103,6 +103,7 @@ def unfenced_loss(day: Day) -> str:
     """
     if day.cluster.remotes or not day.wait_healthy() or len(day.cluster.owners("one")) != 1:
         return ""
+    # "light" is the service that requires only quorum
     if "light" not in _resources(day) and day.crm("-F configure primitive light ocf:simulated:Service"):
         return ""
     description = "" if day.crm("resource meta light set requires quorum") else _lose_owner_unfenced(day)

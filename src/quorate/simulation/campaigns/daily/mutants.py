@@ -3,17 +3,12 @@
 Each mutant disables one safeguard, and the simulation must detect the result. A mutant returns patches that replace
 functions of the core and the tools for one run, so that code needs no test hooks.
 
-The arguments of `@bug` are a description, the scenarios to run, and optionally the pieces of configuration to run them
-with (see `configuration`). The last two are names separated by spaces. The function's name, with hyphens, is the
-mutant's name on the command line.
+The decorator takes a description, the scenarios to run, and optionally the pieces of configuration to run them with
+(see `configuration`). The last two are names separated by spaces. The function's name, with hyphens, is the mutant's
+name on the command line, so read the description for what it does.
 
-Terms:
-- manager, engine: a node's main daemon, and its membership layer. `quorate reload` replaces both while services keep
-  running.
-- drill: a test failover from a service's home node to a target (the outbound phase) and back. In a hard drill, the home
-  node's power is cut.
-- update: a rolling update. It proceeds in steps, which each node's updater process executes.
-- fencing turn: in a two-node fence race, the period in which one node may fence.
+The manager is a node's main daemon, and the engine its membership layer. `quorate reload` replaces both while services
+keep running. An update is a rolling update, whose steps each node's updater process executes.
 """
 
 from __future__ import annotations
@@ -142,7 +137,10 @@ def dates_not_awaited() -> list[Any]:
 
 @bug("a drill moves the service but never moves it back", "left-drill", "plain")
 def no_way_back() -> list[Any]:
-    """Omit the return from the constraint of a drill (a test failover)."""
+    """Omit the return phase from the constraint of a drill.
+
+    A drill is a test failover from a service's home node to a target (the outbound phase) and back.
+    """
     return [
         mock.patch.object(
             drill_scenarios,
@@ -170,7 +168,7 @@ def drill_without_end() -> list[Any]:
 
 @bug("a hard drill has no outbound phase, so a home node that boots at once keeps the service", "left-drill", "plain")
 def hard_drill_stays() -> list[Any]:
-    """Omit the preference for the target from the constraint of a hard drill."""
+    """Omit the preference for the target from the constraint of a hard drill, in which the home node's power is cut."""
 
     def constraint(resource: str, home: str, target: str, *, marker_attribute: str, **times: Any) -> bytes:
         return build_detour_constraint(resource, home, None if marker_attribute else target, **times)
@@ -463,7 +461,10 @@ def no_head_start() -> list[Any]:
 
 @bug("the active node waits for its next fencing turn after one refused attempt", "refused-fencing", "plain")
 def no_retry_in_turn() -> list[Any]:
-    """Make the active node wait for its next fencing turn after one refused attempt."""
+    """Make the active node wait for its next fencing turn after one refused attempt.
+
+    In a two-node fence race, a turn is the period in which one of the nodes may fence.
+    """
     original = Turns.wait_ns
     return [
         mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))

@@ -23,6 +23,7 @@ REJOIN_NS = 60 * SECOND
 
 @non_disruptive_scenario
 def reload(day: Day) -> str:
+    """Replace the engine and then the manager of a random node, and check that its services never show as stopped."""
     name = day.pick_node(joined=True)
     if name is None or not _can_reload(day):
         return ""
@@ -99,7 +100,7 @@ def clear_reload_marks(day: Day) -> None:
 
 
 def _step_and_check(day: Day, name: str) -> None:
-    """Advance time by one poll. If nothing else is going on, check that no node shows the services of `name` as
+    """Advance time by one poll. If nothing else is going on, check that no node shows the reloaded node's services as
     stopped.
     """
     day.world.run_until(day.world.now + POLL_NS)

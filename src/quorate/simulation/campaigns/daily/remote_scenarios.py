@@ -49,6 +49,7 @@ def _reachable_remote(day: Day) -> SimulatedRemote | None:
 @needs_remote
 @non_disruptive_scenario
 def remote_restart(day: Day) -> str:
+    """Kill the daemon of a remote node, which is then restarted. No service may be stopped."""
     remote_node = _reachable_remote(day)
     if remote_node is None:
         return ""
@@ -86,6 +87,7 @@ def remote_cut(day: Day) -> str:
 @needs_remote
 @scenario
 def remote_power(day: Day) -> str:
+    """Cut the power of a remote node for a while."""
     remote_node = _reachable_remote(day)
     if remote_node is None:
         return ""

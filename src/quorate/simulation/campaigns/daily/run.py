@@ -58,15 +58,15 @@ class Shell(Protocol):
 
 
 class DayOutcome(msgspec.Struct):
-    """The result of one seed. `acts` counts the scenarios that ran, by name."""
+    """The result of one seed."""
 
     seed: int
     nodes: int = 0
     virtual_s: float = 0.0
-    steps: int = 0  # the number of simulated events
+    steps: int = 0
     digest: int = 0  # a digest of the trace, by which two runs can be compared
     violation: str = ""
-    acts: Counter[str] = msgspec.field(default_factory=Counter)
+    acts: Counter[str] = msgspec.field(default_factory=Counter)  # how often each scenario ran, by name
     trace: tuple[str, ...] = ()
 
 
@@ -104,8 +104,8 @@ class Day:
     ) -> None:
         """Set up the cluster.
 
-        `kinds` restricts the scenarios. `pieces` are parts that the configuration must have. `fixed_cib` replaces the
-        random configuration.
+        If scenario names are given, only those scenarios are drawn. `required_pieces` names parts that the
+        configuration must have. `fixed_cib` replaces the random configuration.
         """
         self.seed = seed
         self.rng = random.Random(f"{seed}/day")
@@ -181,7 +181,7 @@ class Day:
         return self.rng.choice(candidates) if candidates else None
 
     def crm(self, text: str, program: str = "crm") -> int:
-        """Run `crm TEXT`, or another program, on a random node and return its exit code."""
+        """Run `crm`, or another program, with these arguments on a random node, and return its exit code."""
         node = self.pick_node(joined=True)
         if node is None:
             return 1
@@ -344,7 +344,7 @@ class Day:
 
     def _recover(self, playbook: Playbook) -> None:
         """End all faults, undo the temporary changes, and check that the cluster recovers completely."""
-        self.world.note("peace", "all troubles end")
+        self.world.note("peace", "all troubles end")  # "peace" marks the end of all faults in the trace
         for fault in tuple(self._active_faults):
             self._end_fault(fault)
         playbook.restore(self)
@@ -352,6 +352,7 @@ class Day:
         end, next_restore_at = self.world.now + RECOVERY_NS, self.world.now + 40 * SECOND
         while reason := idle.busy_reason(self.cluster) or idle.missing_service(self.cluster):
             if self.world.now > end:
+                # the cluster has not become idle and healthy
                 raise Violation("no-rest", f"at the end not all is well: {reason}")
             if self.world.now > next_restore_at:
                 next_restore_at = self.world.now + 40 * SECOND

@@ -5,8 +5,7 @@ or "" if it could not run. The name of its function, with hyphens, is its name i
 "mail" and "big" are those of the random configurations in `configuration`.
 
 `day.crm` runs a command and returns its exit code, so a true result means failure. `day.wait` takes a range of
-milliseconds. `fencing_checker.excuse` allows a node to be fenced. The manager is a node's main daemon, and the engine
-is its membership layer.
+milliseconds. The manager is a node's main daemon, and the engine is its membership layer.
 """
 
 from __future__ import annotations
@@ -80,7 +79,10 @@ LEAVE_TIMEOUT_S = 90  # A leaving node waits for a start that takes most of a mi
 
 
 def _ask_to_stop(day: Day, name: str) -> None:
-    """Ask a node to leave. If no other member sees that, nodes that join later have never seen it and may fence it."""
+    """Ask a node to leave the cluster.
+
+    If no other member sees it leave, nodes that join later know nothing of it, so they are allowed to fence it.
+    """
     if not any(day.has_joined(other) for other in day.cluster.nodes if other != name):
         day.fencing_checker.excuse(name)
     day.cluster.nodes[name].ask_to_stop()
@@ -294,6 +296,7 @@ def stop_group(day: Day) -> str:
 
 @scenario
 def standby(day: Day) -> str:
+    """Put a node in standby, and bring it back online a moment later."""
     name = day.pick_node()
     day.crm(f"node standby {name}")
     day.wait(0, 8_000)
@@ -303,6 +306,7 @@ def standby(day: Day) -> str:
 
 @scenario
 def move(day: Day) -> str:
+    """Move a resource to a random node, and clear that constraint a moment later."""
     resource, name = _pick_resource(day, "primitive", "group"), day.pick_node()
     if resource is None:
         return ""
@@ -316,7 +320,8 @@ def move(day: Day) -> str:
 def refresh(day: Day) -> str:
     resource = _pick_resource(day)
     if "ms" in _resources(day):
-        # "ms" is the promotable clone. What is ordered after a promotion is restarted, as in Pacemaker.
+        # "ms" is the promotable clone. A refresh restarts the resources that are ordered after its promotion, as in
+        # Pacemaker, so stops are allowed.
         day.stop_checker.active_scenario = ""
     command = "refresh" if resource is None or day.rng.random() < 0.5 else f"refresh {resource}"
     day.crm(f"resource {command}")
@@ -471,6 +476,7 @@ def lose_power(day: Day, name: str, low_s: int, high_s: int) -> None:
 
 @scenario
 def power(day: Day) -> str:
+    """Cut the power of a random node for a while."""
     name = day.pick_node()
     if name is None:
         return ""
@@ -534,7 +540,7 @@ def _runs_on_one_node(day: Day, resource: str) -> bool:
 
 
 RESTART_TIMEOUT_S = 22  # The longest monitor interval, plus time for a stop and a start.
-EXPIRY_S = 20  # The failure-timeout of the piece `strict`. The failure is noticed up to 5 s later.
+EXPIRY_S = 20  # The failure-timeout of the resource "mail". A failure is noticed up to 5 s after the crash.
 
 
 @scenario

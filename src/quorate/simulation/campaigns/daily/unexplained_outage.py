@@ -85,6 +85,7 @@ class UnexplainedOutageChecker:
             self._down_since[resource] = self._cluster.world.now  # It is checked again later.
         elif resource in self._unexplained:
             seconds = (self._cluster.world.now - since) // SECOND
+            # an unexplained outage
             raise Violation("down-untold", f"{resource} has run nowhere for {seconds} s, and nothing says why")
         else:
             self._unexplained.add(resource)

@@ -1,8 +1,9 @@
 """The invariants of a rolling update (`quorate update`), checked against the ground truth of the simulated machines.
 
-`UpdateModel` checks them. It also supplies the durations and results of the tasks of the simulated updaters (the
-per-node processes that install packages). An *order* is the instruction that one step of an update gives to the nodes,
-and `job.key` identifies it. A `Day` is one simulated run.
+Each step of an update gives the nodes an instruction, called an *order*, which `job.key` identifies. On each node, an
+updater process executes the order as a series of tasks, such as leaving the cluster and installing packages. The class
+in this module supplies the durations and results of those tasks, and checks the invariants. A `Day` is one simulated
+run.
 """
 
 from __future__ import annotations
@@ -107,6 +108,7 @@ class UpdateModel(TaskModel, Observer):
     def _check_leave(self, node: str, job: UpdateJob) -> None:
         self._mark_absent(node)
         if self.must_stop and node not in self.touched_nodes:
+            # the update continued after a failure
             raise Violation("goes-on", f"there was a doubt about {self.touched_nodes[-1:]}, and {node} is updated")
         machine = self._cluster.all_nodes[node].machine
         if services := [resource for resource in sorted(machine.services) if self._is_service(resource)]:

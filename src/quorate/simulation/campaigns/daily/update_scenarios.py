@@ -1,9 +1,8 @@
-"""Daily-campaign scenarios for `quorate update` (a rolling update): with a bad package, with a leader that dies, and
-with other faults.
+"""Daily-campaign scenarios for `quorate update` (a rolling update): with a bad package, with a DC that dies, and with
+other faults.
 
 A *run* is one update of the whole cluster, and a *turn* is one node's part in it. Each node's *updater* process
-executes the tasks, such as installing. *Trials* are services that are tried on an updated node first. A `Day` is one
-simulated cluster with its helpers.
+executes the tasks, such as installing. A `Day` is one simulated cluster with its helpers.
 
 The scenarios are long, so they are drawn only when they are requested:
 `quorate simulate --daily --acts update,bad-update`. Each returns a description of what it did, or "" if it could not
@@ -99,7 +98,9 @@ class Rollout:
         return sum(not getattr(answer, "rc", 1) for answer in answers)
 
     def begin(self, trials: tuple[str, ...] = ()) -> bool:
-        """Plan and start an update, with `trials` on the first node. Return whether it started."""
+        """Plan and start an update, and return whether it started. `trial_services` are tried on the first updated
+        node.
+        """
         names = self.day.rng.sample(list(self.updaters), len(self.updaters))
         turns = tuple(Turn(node=name, trials=trials if name == names[0] else ()) for name in names)
         accepted_count = self.request("plan", turns, twice=True)

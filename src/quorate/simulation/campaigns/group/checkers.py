@@ -1,17 +1,14 @@
 """Check the invariants of the simulated group layer (membership and ordered messaging) from outside.
 
-The checker sees the traffic of the managers and the true network.
+On each node, the *engine* implements the group layer, and the *manager* is its client. The checker sees the managers'
+traffic and the true state of the network.
 
-Terms:
-- engine, manager: the process that implements the group layer on a node, and its client. A *run* is one lifetime of a
-  manager.
-- view: an agreed membership. Its `nodes` have a running engine, and its `members` also have a manager. Its
-  `transitional` members came from the previous view together with this node.
-- minor: the part of a view id that counts the joins and leaves of managers while the nodes stay the same. A `ViewKey`
-  is a view id without it.
-- entry: a message or a minor view change, in the total order of a view.
-- submission: a message that a manager has handed to its engine. Its `token` is the number that identifies it.
-- `token_ns`, `*_TOKENS`: the token timeout, and times as multiples of it. These are unrelated to a submission's token.
+A *view* is an agreed membership. Its `nodes` have a running engine, and its `members` also have a manager. Its
+`transitional` members came from the previous view together with this node. When only a manager joins or leaves, just
+the `minor` part of the view id changes.
+
+A *submission* is a message that a manager has handed to its engine. Its `token` is the number that identifies it, and
+is unrelated to the token timeout.
 
 Checked at each event:
 - View ids grow, and one id always has the same content.
@@ -36,7 +33,7 @@ from quorate.model.ids import MILLISECOND, SECOND, ViewId
 from quorate.simulation.network import Network
 from quorate.simulation.world import Violation, World
 
-ViewKey = tuple[int, int]
+ViewKey = tuple[int, int]  # a view id without its minor part
 
 QUIET_TOKENS = 200  # after a network fault, links may need this long to prove that they are stable
 STEADY_TOKENS = 2  # a node that has run this long is known to all others
@@ -46,14 +43,17 @@ REJOINING_NS = 32 * SECOND
 
 
 class _ViewOrder(msgspec.Struct):
-    """The total order of a view. Every member that was in the view from its beginning must see a prefix of it."""
+    """The total order of a view's entries: its messages and its minor view changes.
+
+    Every member that was in the view from its beginning must see a prefix of it.
+    """
 
     entries: list[str] = msgspec.field(default_factory=list)
     positions: dict[str, int] = msgspec.field(default_factory=dict)  # "view <minor>" -> index in `entries`
 
 
 class _ManagerRun(msgspec.Struct):
-    """One run of one manager."""
+    """The state of one manager process, from its start until it exits."""
 
     number: int
     # The submissions without an outcome, by token.
@@ -69,7 +69,7 @@ class _ManagerRun(msgspec.Struct):
 
 
 class _ViewEntry(msgspec.Struct):
-    """How one member entered a view."""
+    """How one member moved into a view."""
 
     previous_view: ViewKey  # the view that it came from
     position: int | None  # how many entries of that view it had seen
@@ -329,8 +329,9 @@ class GroupChecker:
                     )
 
     def _check_no_node_excluded(self, node: int, view: group.View) -> None:
-        """Check that a majority view includes every node that has been running steadily, provided that only engines
-        have failed.
+        """Check that a majority view includes every node that has been running steadily.
+
+        The check is skipped after a recent network fault or pause.
         """
         quiet_since = self._world.now - QUIET_TOKENS * self._token_ns
         if self._network.last_fault_at > quiet_since or self._last_pause_at > quiet_since:
@@ -414,7 +415,11 @@ class GroupChecker:
         self._compare_late_joiners()
 
     def _compare_late_joiners(self) -> None:
-        """Check the views that began without managers: a manager that joined later must see what the first one sees."""
+        """Check the views that began without any manager.
+
+        Each manager that joined such a view later must see the same entries as the earliest one, from the point where
+        it joined.
+        """
         late_joiners: dict[ViewKey, list[tuple[int, int, list[str]]]] = {}
         for node, run in sorted(self._runs.items()):
             if run.unplaced_entries and run.view is not None:

@@ -76,7 +76,7 @@ def engine_configuration(
     versions: Versions = CURRENT_VERSIONS,
     **shared_settings: int,
 ) -> EngineConfiguration:
-    """Build the engine configuration of `node` in a cluster of the nodes 1..`nodes`.
+    """Build the engine configuration of `node` in a cluster whose nodes are numbered from 1.
 
     A link whose name begins with "serial" is a slow line. On a link whose name begins with "multicast", a datagram
     reaches all nodes. `shared_settings` overrides further cluster-wide settings.
@@ -147,7 +147,7 @@ class EngineNode:
         self._sequences: dict[int, int] = {}  # by link number
         self._update_routes(configuration, {})
         self._gatekeeper = Gatekeeper(())
-        # For each peer: the highest start count ("life") of its computer that this engine has received a packet from.
+        # For each peer: the highest start count of its computer that this engine has received a packet from.
         self._latest_start_counts: dict[int, int] = {}
         network.attach(self.id, self._on_datagram)
 
@@ -333,7 +333,7 @@ class EngineNode:
             )
 
     def _check_not_from_earlier_start(self, header: wire.Header) -> None:
-        """Check that no packet of a peer's earlier life reaches the engine once it has heard from a later life."""
+        """Check that no packet from an earlier start of a peer reaches the engine after one from a later start."""
         life = self._start_count_by_incarnation[header.incarnation]
         if life < self._latest_start_counts.get(header.source, 0):
             raise Violation(

@@ -107,10 +107,10 @@ def _run(cluster: GroupCluster, rng: random.Random) -> None:
     send_large_messages()
     is_unicast = (
         "multicast" not in cluster.network.links
-    )  # a multicast for the other nodes also travels to the one behind the small MTU
+    )  # A multicast for the other nodes also travels to the node behind the small MTU, where it is lost.
     if (
         is_unicast and cluster.network.counters["lost"] - lost_before > 20 * len(paths) + 20
-    ):  # probes and large heartbeats
+    ):  # the allowance is for MTU probes and large heartbeats
         raise Violation("packets that are too large are still sent on the reported paths")
     cluster.network.heal()
     cluster.run(HEAL_SECONDS)

@@ -5,16 +5,13 @@ A mutant replaces a function of the core for the duration of a `with` block, so 
 private functions below are the replacements, and `MUTANTS` describes the bug of each. `quorate simulate --mutants`
 lists that registry, and the test applies its entries one by one.
 
-Terms:
-- view: an agreed membership.
-- round: one attempt to agree on the next view. A member *promises* a round by answering its proposal, and then
-  *freezes* (stops delivering).
-- cut: the last message of the old view that members deliver before they install the next one.
-- sequencer: the member that numbers the messages. They travel as *blocks*, and a block is *stable* once all members
-  have it.
-- mark: the number of the highest submission of one run of a sender.
-- incarnation: one start of an engine, which is the process that implements the layer. The manager is its client.
-- changeover: a change of the settings under a running engine.
+The members agree on their next *view* (membership) in a *round*. A member *promises* a round by answering its proposal,
+and then stops delivering. Before they install the new view, all members deliver the old view's messages up to the same
+one, the *cut*.
+
+One member, the sequencer, numbers the messages. They travel as *blocks*, and a block is *stable* once all members have
+it. A sender's *mark* is its high-water mark: the number of its highest submission in one run of its manager (the
+layer's client).
 """
 
 from __future__ import annotations
@@ -212,7 +209,7 @@ def _wanted_one_way(me: int, hearings: Any, configured: int) -> tuple[int, ...]:
 
 
 def _all_admitted(original: Callable[..., Any]) -> Callable[..., Any]:
-    """Admit any incarnation of a peer without a challenge."""
+    """Admit any incarnation (one start) of a peer without a challenge."""
 
     def admit_any(self: Gatekeeper, peer: Any, link: int, incarnation: int, *rest: Any) -> Any:
         if self._peers[peer].admitted != incarnation:
@@ -282,7 +279,7 @@ def _no_counter(self: ViewChanges, margin: int = 0) -> None:
 
 
 def _drop_late_nodes(original: Callable[..., bool]) -> Callable[..., bool]:
-    """Complete a changeover without waiting for the nodes that lack the new settings."""
+    """Complete a change of the settings without waiting for the nodes that lack the new settings."""
 
     def proceed(self: Changeover, late: Any, in_use: Any, now: int) -> bool:
         return original(self, (), in_use, now)
@@ -291,7 +288,7 @@ def _drop_late_nodes(original: Callable[..., bool]) -> Callable[..., bool]:
 
 
 def _own_pace(original: Callable[..., bool]) -> Callable[..., bool]:
-    """Slow down the heartbeats during a changeover before the other nodes have raised their timeouts."""
+    """During a change of the settings, slow down the heartbeats before the other nodes have raised their timeouts."""
 
     def work_out(self: Changeover) -> bool:
         changed = original(self)

@@ -74,7 +74,7 @@ class _Faults:
         paths = cluster.world.stream("paths")
         if not kinds:
             self.kinds += tuple(kind for kind in ("cross", "hole") if paths.random() < 0.3)
-        # the mean time between faults, in token timeouts
+        # the mean time between faults
         self.gap_tokens = self.random.choice((0.2, 0.7, 2.0))
         self.counts: dict[str, int] = {}
         self.until = 0

@@ -1,10 +1,10 @@
 """Lifecycle scenarios that change the membership or the quorum rules, mostly while a node is offline.
 
-They start from every state: with a node stopped, lost or online ("here"), and with or without an arbiter (a third party
-that decides a split) or a tie-breaker. No fault is injected during the change. So no online node may lose its
+Each change is made while one node is stopped, lost or online ("here"). The cluster may have a tie-breaker, or an
+arbiter (a third party that decides a split). No fault is injected during the change. So no online node may lose its
 permission to run resources (`rights.keep`), and no node may self-fence later.
 
-`Life` is the running simulation, and a node's manager is its main daemon.
+A node's manager is its main daemon.
 """
 
 from __future__ import annotations
@@ -25,9 +25,8 @@ CHANGE_NS = 40 * SECOND  # by then a change is complete, or is waiting for a nod
 SELF_FENCE_NS = 80 * SECOND  # longer than a node that may not run resources waits before it self-fences
 LOSS_DETECTION_NS = 20 * SECOND
 
-# A function that returns the new cluster-wide settings (`Agreed`). Its last argument names the offline node, or any
-# node if all are online.
-# Returns the next settings. The string names the node that is away, or any node if none is.
+# A function that returns the new cluster-wide settings. Its last argument names the offline node, or any node if all
+# are online.
 Change = Callable[[Life, Agreed, str], Agreed]
 
 
@@ -155,7 +154,10 @@ def _apply_change(life: Life, new_settings: Agreed) -> bool:
 
 
 def _start_isolated(life: Life, name: str, node_state: str) -> None:
-    """Start a node with the old settings. It reaches the old arbiter but no other node, and must not get quorum."""
+    """Start the offline node, which still has the old settings, cut off from all other nodes.
+
+    It can reach the old arbiter, but must not get quorum.
+    """
     node, partition = life.cluster.nodes[name], Partition.isolating(life.cluster, [name])
     if node.manager is not None:
         return  # it has rebooted since it was fenced, and knows about the change

@@ -1,7 +1,7 @@
 """The command `quorate simulate --life`: run the cluster lifecycle simulation for many seeds, and print a summary.
 
-In that simulation (`Life`), an administrator adds, removes and replaces nodes and changes the settings, while faults
-are injected.
+In that simulation, an administrator adds, removes and replaces nodes and changes the settings, while faults are
+injected.
 """
 
 from __future__ import annotations

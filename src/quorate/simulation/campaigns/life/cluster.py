@@ -1,7 +1,7 @@
 """The cluster of the lifecycle simulation, with an administrator who adds and removes machines, edits files and changes
 the settings.
 
-A new machine gets the same quorate.toml as the others, and an empty disk. `Agreed` holds the cluster-wide settings.
+A new machine gets the same quorate.toml as the others, and an empty disk. A node's manager is its main daemon.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ FILE_POLL_NS = 5 * SECOND  # the interval at which a manager polls its quorate.t
 
 
 def initial_cib(site: Piece | None = None) -> bytes:
-    """Build the initial CIB. `site` is the configuration of a remote node and its service."""
+    """Build the initial CIB. `remote_piece` is the configuration of a remote node and its service."""
     extra_resources, rules, hosts = ("", "", []) if site is None else (site.xml, site.constraints, [REMOTE_NODE_NAME])
     defaults = format_nvset("stay", "meta_attributes", {"resource-stickiness": "100"})
     return f"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
@@ -121,7 +121,7 @@ class AdministeredCluster(SimulatedCluster):
         )
 
     def wait(self, condition: Callable[[], bool], longest_ns: int) -> bool:
-        """Run until `condition` holds, for at most `longest_ns`. Return whether it holds."""
+        """Run until `condition` holds or the timeout expires. Return whether it holds."""
         end = self.world.now + longest_ns
         while not condition():
             if self.world.now >= end:
@@ -130,7 +130,7 @@ class AdministeredCluster(SimulatedCluster):
         return True
 
     def wait_until_idle(self, longest_ns: int = 60 * SECOND) -> bool:
-        """Run until the cluster is idle and nothing is missing. Return False on a timeout."""
+        """Run until the cluster is idle and all services run. Return False on a timeout."""
         return self.wait(lambda: not idle.busy_reason(self) and not idle.missing_service(self), longest_ns)
 
     def agreed_settings(self, name: str) -> Agreed | None:

@@ -1,14 +1,12 @@
-"""Mutants (deliberate bugs) in the handling of the cluster-wide settings (`Agreed`). The lifecycle simulation must
-catch each of them.
+"""Mutants (deliberate bugs) in the handling of the cluster-wide settings. The lifecycle simulation must catch each of
+them.
 
-Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it.
+Each function returns the patches of one mutant, and its name, with hyphens, is the mutant's name on the command line.
+Its decorator describes the bug and lists the scenarios that expose it.
 
-Terms:
-- epoch: the version number of the settings.
-- step: a change takes two steps. Between them, `former` holds the old settings, and both count.
-- electorate: the set of voters from which quorum is computed.
-- arbiter: a third party that decides a split.
-- engine: the membership and messaging layer.
+The *epoch* of the settings is their version number. A change takes two steps. Between them, `former` holds the old
+settings, and both the old and the new *electorate* (the voters from which quorum is computed) count. An arbiter is a
+third party that decides a split, and the engine is the membership and messaging layer.
 """
 
 from __future__ import annotations

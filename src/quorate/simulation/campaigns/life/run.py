@@ -3,12 +3,10 @@ fault.
 
 After each scenario all faults are healed, and the cluster must become idle and consistent.
 
-Terms:
-- `Agreed`: the cluster-wide settings. Their epoch is their version number, and `awaited` lists the nodes that were
-  added but have not joined yet.
-- step: a change takes two steps. Between them, `Agreed.former` holds the old settings.
-- manager, engine: a node's main daemon, and its membership layer. A view is an agreed membership.
-- arbiter: a third party that decides a split.
+`Agreed` holds the cluster-wide settings. Their epoch is their version number, and `awaited` lists the nodes that were
+added but have not joined yet. A change takes two steps. Between them, `Agreed.former` holds the old settings.
+
+A node's manager is its main daemon, and its engine is its membership layer. A view is an agreed membership.
 """
 
 from __future__ import annotations
@@ -80,7 +78,7 @@ class Life:
         self.stop_checker = StopChecker()
         self.cluster.observers += [self.owner_checker, self.fencing_checker, self.stop_checker]
         self.acknowledged_settings: dict[int, Agreed] = {}  # the settings that clients were told are in force, by epoch
-        # nodes whose addition or removal no command has confirmed; used for membership tests only
+        # nodes whose addition or removal no command has confirmed
         self.unconfirmed_nodes: set[str] = set()
         self.kept_offline = ""  # a node that must not be powered on yet
         self._kinds = kinds
@@ -138,9 +136,10 @@ class Life:
         return True
 
     def on_change_acknowledged(self, requested: Agreed, agreed: Agreed) -> None:
-        """Record that a client's change, based on epoch `requested.epoch`, was acknowledged with the settings `agreed`.
+        """Record that a client's change was acknowledged, and check that it undoes no other change.
 
-        Check that it does not undo a change that was acknowledged in between.
+        The epoch of the requested settings is the one on which the client based its change. No different settings may
+        have been acknowledged between that epoch and the resulting one.
         """
         self.record_acknowledged(agreed)
         for epoch in range(requested.epoch + 1, agreed.epoch):
@@ -164,8 +163,8 @@ class Life:
             self._split_mid_change(self.world.now + FAULT_WINDOW_MS * MILLISECOND, self.rng.random() < 0.5)
 
     def _split_for_change(self, new_settings: Agreed) -> list[str]:
-        """Perhaps split the cluster so that, during this change, each of two partitions could consider itself the
-        majority.
+        """Perhaps split the cluster so that one partition has a majority of the new votes, and the other of the old
+        votes.
 
         If such a split exists, it is made in half of the cases. Return the nodes that will receive the change, or an
         empty list if there is no split.
@@ -228,7 +227,7 @@ class Life:
                 self.lose_power(name)
             case "stall":
                 self.freeze(name, (500, 6_000))
-            case "crowd":
+            case "crowd":  # a congested link
                 self.congest(name)
             case _:
                 self.split_network(name)
@@ -310,6 +309,7 @@ class Life:
     def _settle(self, context: str, longest_ns: int) -> None:
         """Wait until the cluster has settled. Raises Violation on a timeout."""
         if not self.cluster.wait(lambda: not self._unsettled_reason(), longest_ns):
+            # the cluster has not become idle and consistent
             raise Violation("no-rest", f"{context}: {self._unsettled_reason()}")
         self.unconfirmed_nodes.clear()
         self.fencing_checker.clear_excuses()
@@ -333,8 +333,9 @@ class Life:
         return ""
 
     def _check_single_quorum(self) -> None:
-        """Check periodically that at most one of two disjoint partitions has quorum, unless either of two nodes may run
-        alone.
+        """Check periodically that two disjoint partitions do not both have quorum.
+
+        The exception is a two-node cluster whose settings let either node run alone.
         """
         quorate_nodes = [
             (manager, situation.view)

@@ -1,7 +1,7 @@
 """Scenarios of the lifecycle simulation: the tasks that an administrator performs on a cluster.
 
-Each scenario gets the running simulation (`Life`), and returns a summary of what it did, or "" if it did nothing. Its
-name on the command line is its function name with hyphens. `Agreed` holds the cluster-wide settings. The engine is the
+Each scenario gets the running simulation, and returns a summary of what it did, or "" if it did nothing. Its name on
+the command line is its function name with hyphens. `Agreed` holds the cluster-wide settings. The engine is the
 membership and messaging layer: the built-in heartbeat engine, or Corosync.
 """
 
@@ -51,7 +51,7 @@ def stop_node(life: Life, name: str) -> bool:
 
 
 def _sees_offline(life: Life, name: str, other: str) -> bool:
-    """Return whether the node `name` sees the node `other` as offline."""
+    """Return whether the node `observer` sees the node `target` as offline."""
     manager = life.cluster.nodes[name].manager
     return manager is not None and manager.situation.synced and other not in manager.situation.online
 
@@ -77,7 +77,8 @@ def _mark_unconfirmed(life: Life, name: str) -> str:
 def _without_node(agreed: Agreed, name: str) -> Agreed | None:
     """Return the settings without a node, or None if a command would refuse to remove it.
 
-    For example, no other node has a vote, or Corosync requires equal votes for the two nodes that remain.
+    It refuses, for example, if no other node has a vote, or if Corosync would be left with two nodes that have unequal
+    votes.
     """
     try:
         return remove_node(agreed, name)
@@ -241,8 +242,8 @@ def engine_without_fencing(life: Life) -> str:
 def engine_and_power(life: Life) -> str:
     """Cut the power in the middle of an engine switch.
 
-    As soon as one node has applied the switch, a node that has not applied it loses power. Sometimes all nodes lose
-    power a moment later. That node comes back with the old engine.
+    As soon as one node has applied the switch, a node that has not applied it loses power, and so comes back with the
+    old engine. Sometimes all other nodes lose power a moment after it.
     """
     agreed = life.query_settings()
     if agreed is None or len(life.members) < 2 or (new_settings := _other_engine(agreed)) is None:

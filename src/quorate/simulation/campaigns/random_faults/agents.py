@@ -27,7 +27,7 @@ class RandomRunner(SimulatedRunner):
     """
 
     def run(self, effect: fx.RunAgent) -> None:
-        environment, faults = self._around, self._around.agent_faults  # `_around` is the simulated cluster
+        environment, faults = self._around, self._around.agent_faults
         is_slow = environment.chance(faults.hang_probability)
         fails = environment.chance(faults.fail_probability) and effect.operation != "monitor"
         timeout = effect.timeout_ms * MILLISECOND

@@ -1,17 +1,11 @@
 """Check the rules about arbiters, and the permissions to run resources and to fence that follow from them.
 
-The random-faults simulation installs this checker.
+The random-faults simulation installs this checker. An arbiter is a third party that decides a split. It *grants* its
+vote to one partition for the time of a lease, objects to a failover, or postpones it.
 
-Terms:
-- arbiter: a third party that decides a split. It *grants* its vote to one partition for the time of a lease, objects to
-  a failover, or postpones it.
-- manager: a node's main daemon. Its `situation` is what it knows about the cluster.
-- view: an agreed membership.
-- rights: a node's current permissions. A node is *deliberating* while it keeps its resources and waits for an arbiter's
-  decision.
-- promise: the time (`off_ms`) within which a node must self-fence. The `owed` promise is the one that currently binds
-  it.
-- defence: the plan's protection against split brain.
+A node's manager is its main daemon. Its `situation` holds what it knows about the cluster, including its view (the
+agreed membership) and its `rights` (its current permissions). A node is *deliberating* while it keeps its resources and
+waits for an arbiter's decision.
 """
 
 from __future__ import annotations
@@ -107,8 +101,7 @@ class ArbiterChecker(Observer):
         return self._plan.size == 2 and (bool(self._cluster.arbiters.voting_models) or defence.tie_breaker)
 
     def _check_single_quorum(self, now: int) -> None:
-        """Check that a node does not keep quorum beside a larger quorate view for longer than it needs to notice the
-        change.
+        """Check that a node gives up quorum promptly when a larger view also has it.
 
         The time is counted per node, because several paused nodes may resume one after the other.
         """
@@ -163,7 +156,11 @@ class ArbiterChecker(Observer):
         return facts.votes + inputs.arbiter_verdicts(node.now).granted >= node.manager.electorate.needed
 
     def _check_resources_stopped(self, name: str, node: SimulatedNode, now: int) -> None:
-        """Check that a node that lacks the votes stops its exclusive resources within its promised self-fencing time."""
+        """Check that a node that lacks the votes stops its exclusive resources in time.
+
+        The limit is the time (`off_ms`) within which the node has promised to self-fence. `promises.owed` is the
+        promise that currently binds it.
+        """
         manager = node.manager
         exclusive_resources = [
             resource for resource in sorted(node.machine.services) if resource in self._owners.exclusive

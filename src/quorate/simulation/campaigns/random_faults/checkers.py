@@ -35,13 +35,13 @@ def is_full_view(report: fx.Report, plan: SeedPlan) -> bool:
 
 
 class SingleOwnerChecker(Observer):
-    """Checks that each `exclusive` instance is active on at most one machine.
+    """Checks that each exclusive resource instance is active on at most one machine.
 
     A machine that a fence device has falsely reported as off does not count.
 
-    Nothing can reset a paused machine whose watchdog is paused too. Such a machine may share a service until its feeder
-    (the process that feeds the watchdog) runs again. If its clock was stopped as well, it may do so for the additional
-    time within which it has promised to self-fence (`off_ms`). See rule 9 of
+    Nothing can reset a paused machine whose watchdog is paused too. Its services may therefore also run elsewhere until
+    its feeder (the process that feeds the watchdog) runs again. If its clock was stopped as well, this is tolerated for
+    longer: for the time within which it has promised to self-fence (`off_ms`). See rule 9 of
     docs/decisions/0500-self-fencing-promises.md.
     """
 
@@ -76,7 +76,7 @@ class SingleOwnerChecker(Observer):
         self._tolerated_until.pop(node, None)
 
     def is_tolerated(self, node: str) -> bool:
-        """Return whether a pause excuses the services of this node."""
+        """Return whether this node's services may also run elsewhere, because the node was paused."""
         return self._cluster.world.now < self._tolerated_until.get(node, 0)
 
     def _check_overlap(self) -> None:
@@ -184,8 +184,9 @@ class FencingChecker(Observer):
         self._check_trust(requester, target, effect.device)
 
     def _check_boot(self, by: str, target: str, key: str) -> None:
-        """Check that a request against one boot is not executed on the next boot, once the fencing node knows of that
-        boot.
+        """Check that a node that has rebooted is not fenced for a request against its previous boot.
+
+        This applies once the fencing node knows of the new boot.
         """
         manager = self._cluster.nodes[by].manager
         assert manager is not None

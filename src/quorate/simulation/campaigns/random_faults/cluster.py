@@ -3,9 +3,9 @@
 It is built from a `SeedPlan` (the size, settings and fault kinds that a seed has drawn), and has invariant checkers, an
 unreliable fence device and a client. Faults and scenarios use its methods to send an administrator's requests.
 
-`Agreed` holds the cluster-wide settings. A node's manager is its main daemon, and its engine is its membership layer
-("views" is a fast model of the heartbeat engine). The plan's `defence` is its protection against split brain. A fork is
-a configuration that a node has saved because it diverged from the cluster's.
+A node's manager is its main daemon, and its engine is its membership layer ("views" is a fast model of the heartbeat
+engine). The plan's `defence` is its protection against split brain. A fork is a configuration that a node has saved
+because it diverged from the cluster's.
 """
 
 from __future__ import annotations
@@ -146,7 +146,7 @@ class PlannedCluster(SimulatedCluster):
         )
 
     def between(self, low: int, high: int) -> int:
-        # drawing as the base class does would change the run of every seed
+        # The base class draws its numbers differently. Its method would change the run of every seed.
         return self._rng.randint(low, high)
 
     def runner_for(self, node: AgentNode) -> SimulatedRunner:
@@ -306,11 +306,11 @@ class PlannedCluster(SimulatedCluster):
         self.ask(node, protocol.ClearHistory(serial=serial, request=request))
 
     def set_standby(self, node: str, name: str, value: str) -> None:
-        """Put the node `name` into standby or bring it back, through `node`."""
+        """Put the node `target` into standby or bring it back, through `node`."""
         self._set_node_attribute(node, name, "standby", value)
 
     def set_maintenance(self, node: str, name: str, value: str) -> None:
-        """Begin or end the maintenance of the node `name`, through `node`."""
+        """Begin or end the maintenance of the node `target`, through `node`."""
         self._set_node_attribute(node, name, "maintenance", value)
 
     def _set_node_attribute(self, node: str, name: str, attribute: str, value: str) -> None:
@@ -449,6 +449,7 @@ class PlannedCluster(SimulatedCluster):
                     f"status/node_state[@uname='{name}']/transient_attributes//nvpair[@name='probe-{name}']/@value"
                 )
                 if values != [str(i + 1)]:
+                    # the attribute has not propagated
                     raise Violation("attribute-not-told", f"{reader} reads {values!r} for the attribute of {name}")
 
 

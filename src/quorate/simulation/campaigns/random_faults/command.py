@@ -32,10 +32,10 @@ GROUP_MUTANTS_BY_NAME = {mutant.name: mutant for mutant in GROUP_MUTANTS}
 class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The validated options of the command."""
 
-    seeds: int | None  # the number of seeds; None: the default for this kind of run
-    first_seed: int  # the first seed
-    sizes: tuple[int, ...]  # the possible numbers of nodes
-    kinds: tuple[str, ...]  # the possible kinds of faults
+    seeds: int | None  # None: the default for this kind of run
+    first_seed: int
+    sizes: tuple[int, ...]
+    kinds: tuple[str, ...]
     recipes: tuple[str, ...]
     engine: str
     mutant: str

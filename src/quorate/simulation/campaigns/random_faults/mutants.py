@@ -3,13 +3,12 @@
 A mutant patches functions of the core for the duration of a run, so the core needs no hooks for it. The decorator
 describes the bug and says which runs expose it. The mutant's name is its function name with hyphens.
 
-The core keeps the CIB in a replicated log. Terms:
-- manager, engine: a node's main daemon, and its membership layer.
-- view: an agreed membership. Its *epoch* is its number.
-- lineage: the epoch of a view that may change the configuration. It identifies the history of the log when partitions
-  merge.
-- hello: the message in which a member describes its state when a view begins.
-- source: the member whose state wins a merge.
+A node's manager is its main daemon, and its engine is its membership layer. A *view* is an agreed membership, and its
+*epoch* is its number.
+
+The core keeps the CIB in a replicated log. When a view begins, each member describes its state in a *hello* message.
+The member whose state wins is the *source*. To tell the histories of merging partitions apart, each log has a
+*lineage*: the epoch of a view that may change the configuration.
 """
 
 from __future__ import annotations
@@ -38,10 +37,10 @@ from quorate.model.engine import group
 class Mutant(msgspec.Struct, frozen=True, kw_only=True):
     """A deliberate bug, with hints on the runs that expose it quickly. Without hints, any run may expose it."""
 
-    description: str  # the description of the bug
-    make_patches: Callable[[], list[Any]]  # returns the patches
-    sizes: tuple[int, ...] = ()  # cluster sizes
-    kinds: tuple[str, ...] = ()  # kinds of faults
+    description: str
+    make_patches: Callable[[], list[Any]]
+    sizes: tuple[int, ...] = ()
+    kinds: tuple[str, ...] = ()
     recipes: tuple[str, ...] = ()  # split-brain defences to use in turn; empty: none of them
     needs_self_fencing: bool = False  # it is searched for in the runs of `--self-fencing`
 
@@ -312,8 +311,9 @@ def engine_not_awaited() -> list[Any]:
 def stale_view_accepted() -> list[Any]:
     """Carry the acknowledgements of the old view over into the new one.
 
-    A late message alone cannot cause this bug. Each sender's messages keep their order, so those of an old view arrive
-    before its hello, and nothing is accepted from a member before its hello.
+    This needs a patch of the stored acknowledgements, because a late message alone cannot cause the bug. Each sender's
+    messages keep their order, so those of an old view arrive before its hello. Nothing is accepted from a member before
+    its hello.
     """
     original = log.Replication._abandon_view
 

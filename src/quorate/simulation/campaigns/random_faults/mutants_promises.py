@@ -1,17 +1,14 @@
 """Mutants (deliberate bugs) of the self-fencing promises. Each removes one part of a numbered rule of
-docs/decisions/0500-self-fencing-promises.md.
+docs/decisions/0500-self-fencing-promises.md. See `mutants` for the decorator.
 
-Terms:
-- promise: a node's guarantee that it resets itself within a stated time unless it is renewed. A stronger promise
-  guarantees more, for example a shorter time. A node *states* its promise to the others, which *record* it. The `owed`
-  promise is the one that currently binds it.
-- renewal: an answer from a majority of the votes, by heartbeats or by an arbiter's grant.
-- arbiter: a third party that decides a split by granting its vote to one partition.
-- feeder: the process that feeds the watchdog and so enforces the promise.
-- manager: a node's main daemon.
-- lineage: identifies the history of the replicated log.
+A *promise* is a node's guarantee that it resets itself within a stated time unless it is *renewed*. A renewal is an
+answer from a majority of the votes: by heartbeats, or by the *grant* of an arbiter (a third party that gives its vote
+to one partition). The *feeder* is the process that feeds the watchdog, and so enforces the promise.
 
-See `mutants` for the decorator.
+A node *states* its promise to the others, which *record* it. A stronger promise guarantees more, for example a shorter
+time. The `owed` promise is the one that currently binds the node.
+
+A node's manager is its main daemon. A lineage identifies the history of the replicated log.
 """
 
 from __future__ import annotations

@@ -81,7 +81,7 @@ def interleave(selected_scripts: Sequence[Script]) -> list[Script]:
 def run_pairs(
     recipes: Sequence[str], kinds: Sequence[str], jobs: int, trace_lines: int, first: int = 1, count: int | None = None
 ) -> int:
-    """Execute all runs, or `count` runs from the number `first`, and return the exit status.
+    """Execute all runs, or `count` runs beginning with a given run number, and return the exit status.
 
     Each violation is printed at once, with its trace. A summary per defence follows at the end.
     """

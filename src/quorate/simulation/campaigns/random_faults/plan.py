@@ -1,6 +1,6 @@
 """The plan of one run with random faults, the configuration that its cluster gets, and its outcome.
 
-A plan can name a recipe: the quorate.toml settings and the fencing of one or more defences against split brain. Random
+A plan can name a *recipe*: a combination of quorate.toml settings and fencing that protects against split brain. Random
 seeds draw from the recipes, and `pairs` runs every single fault and every ordered pair of faults with each recipe on
 two nodes. An arbiter is a third party that decides a split. A recipe whose name ends in "-lapse" has no fence device
 and relies on self-fencing.
@@ -41,8 +41,9 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_exclusive(self) -> bool:
-        """Whether two owners of a service are ruled out, by fencing or by an expiring permission that only one
-        partition holds.
+        """Whether a service can never run on two nodes at once.
+
+        That is ensured by fencing, or by an expiring permission that only one partition holds.
         """
         return self.stonith or self.self_fences
 
@@ -240,12 +241,13 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def changes_options(self) -> bool:
-        """Whether the run may change `stonith` and `no_quorum_policy`, so that they are only the initial values."""
+        """Whether the run may change `stonith` and `no_quorum_policy`. If so, the plan holds only their initial values.
+        """
         return self.rounds > 0 and self.defence.self_fences
 
     @property
     def is_exclusive(self) -> bool:
-        """Whether two owners of a service are ruled out.
+        """Whether a service can never run on two nodes at once.
 
         Without fencing, this needs a permission that only one partition holds at a time, and that expires by itself.
         """

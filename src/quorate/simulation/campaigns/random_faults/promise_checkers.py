@@ -2,15 +2,14 @@
 
 The random-faults simulation installs these checkers.
 
-Terms:
-- promise: a node's guarantee that it resets itself within a stated time (`off_ms`) unless it is renewed. A node
-  *states* its promise to the others, and its `owed` promise is the one that currently binds it.
-- renewal: an answer from a majority of the votes, by heartbeats or by an arbiter's grant.
-- arbiter: a third party that decides a split by granting its vote to one partition.
-- feeder: the process that feeds the watchdog and so enforces the promise. Its `terms` are its instructions from the
-  manager (the node's main daemon).
-- view: an agreed membership.
-- serving node: the node that runs the services.
+A *promise* is a node's guarantee that it resets itself within a stated time (`off_ms`) unless it is *renewed*. A
+renewal is an answer from a majority of the votes: by heartbeats, or by the *grant* of an arbiter (a third party that
+gives its vote to one partition). A node states its promise to the others, and its `owed` promise is the one that
+currently binds it.
+
+The *feeder* is the process that feeds the watchdog, and so enforces the promise. Its `terms` are its instructions from
+the manager (the node's main daemon). A view is an agreed membership, and the *serving* node is the one that runs the
+services.
 """
 
 from __future__ import annotations
@@ -34,9 +33,10 @@ RENEWAL_NS = 3 * SECOND  # a node that is in contact with a majority for this lo
 FEEDER_CYCLE_NS = (
     SECOND  # The watchdog may fire one feeder cycle early, and the feeder learns of a stop one cycle late.
 )
-CALM_NS = 10 * SECOND  # by then a permanently held grant has moved to the node with the service
-# The serving node must survive even if a fence device that has never fenced refuses its requests for this long
-# (docs/fencing.md).
+# after this long without a fault or a service start, a permanently held grant has moved to the serving node
+CALM_NS = 10 * SECOND
+# A fence device that has never fenced may refuse the serving node's requests for this long, and that node must still
+# survive (docs/fencing.md).
 RETRIES_NS = 2 * SECOND
 
 
@@ -71,6 +71,7 @@ class PromiseChecker(Observer):
             if (
                 latest_record is not None
                 and not latest_record.is_assumed
+                # the exception: a node that left the cluster with services running
                 and own_table.owed.reason != "left-serving"
                 and not own_table.owed.covers(latest_record.promise)
             ):
@@ -107,7 +108,7 @@ class ResetChecker(Observer):
         self._paused_at: dict[str, int] = {}
         # nodes that were paused in this boot without a running watchdog; membership tests only
         self._paused_unguarded: set[str] = set()
-        # such a node -> the node that has started one of its services meanwhile
+        # a node that was paused without a watchdog -> the node that has started one of its services meanwhile
         self._overtaken: dict[str, str] = {}
 
     def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
@@ -180,8 +181,9 @@ class ResetChecker(Observer):
             )
 
     def _has_majority_contact(self, node: SimulatedNode, now: int) -> bool:
-        """Return whether the members that answer this node, plus the arbiters that grant to one of them, have a
-        majority.
+        """Return whether this node is in contact with a majority of the votes.
+
+        The members that answer it count, and so does each arbiter that has given its grant to one of them.
         """
         cluster, manager = self._cluster, node.manager
         if manager is None or not _is_awake(node, now) or now - cluster.network.last_fault_at < SECOND:
@@ -237,6 +239,7 @@ class ResetChecker(Observer):
             )
 
     def on_report(self, node: str, report: fx.Report) -> None:
+        # the others have assumed that this node is off
         if report.code == "taken-for-off" and node not in self._paused_unguarded and self._started_resources[node]:
             raise Violation(
                 "taken-for-off", f"the other nodes assume that {node} is off, but it runs {report.fields['resources']}"
@@ -313,7 +316,7 @@ class ServingNodeChecker(Observer):
             self._survivor = None
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
-        """Drop the expectation if the fence device is too unreliable.
+        """Stop expecting the serving node to survive if the fence device is too unreliable.
 
         Without an arbiter, the serving node wins the fence race only if the device works before its retries end.
         """

@@ -1,11 +1,11 @@
-"""Everything that a run with random faults can inject: the faults of the table `FAULTS`, and scenarios.
+"""The scenarios of a run with random faults, and the registry that joins them with the single faults in `FAULTS`.
 
 A scenario is a short script of faults and commands. It creates a situation that would almost never arise by chance.
-Each returns a description of what it did, or "" if it could do nothing. `cluster.excuse()` tells the checkers that a
-node was affected by a fault and so may be fenced.
+Each scenario returns a description of what it did, or "" if it could do nothing. `cluster.excuse()` tells the checkers
+that a node was affected by a fault and so may be fenced.
 
-A node's manager is its main daemon, and its engine is its membership layer. A view is an agreed membership. An arbiter
-is a third party that grants its vote to one partition.
+A node's manager corresponds to Pacemaker, and its engine to Corosync. A view is an agreed membership. An arbiter is a
+third party that grants its vote to one partition.
 """
 
 from __future__ import annotations
@@ -105,7 +105,8 @@ def cold_start_partitioned(cluster: PlannedCluster, rng: random.Random) -> str:
 def kill_manager_during_start(cluster: PlannedCluster, rng: random.Random) -> str:
     """Kill a manager during a slow start, and put its node into standby.
 
-    The start is caused by moving a service. An action of the killed manager must not produce a second owner.
+    To cause the start, a node that runs a service is put into standby first. The start that the killed manager leaves
+    behind must not make the service run on two nodes.
     """
     owners = [
         (name, resource) for name, node in sorted(cluster.nodes.items()) for resource in sorted(node.machine.services)
@@ -300,7 +301,7 @@ def send_failover_decision(cluster: PlannedCluster, rng: random.Random) -> str:
 
 
 class FaultKind(msgspec.Struct, frozen=True):
-    """A fault of the table, or a scenario."""
+    """Something that can be injected: a single fault from `FAULTS`, or a scenario." """
 
     # injects it and returns a description, or "" if it could do nothing
     inject: Callable[[PlannedCluster, random.Random], str]

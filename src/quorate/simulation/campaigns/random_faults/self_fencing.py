@@ -45,13 +45,13 @@ from .scenarios import inject_fault
 SERVICE = "service1"
 # a seed that simulates packets costs about four times as much
 ENGINE_WEIGHTS = {"views": 95, "heartbeat": 3, "corosync": 2}
-LEASE_NS = 9 * SECOND  # the time until an arbiter grants to another node
+LEASE_NS = 9 * SECOND  # how long an arbiter waits before it gives its vote to another node
 Steps = Iterator[int]
 Script = Callable[[PlannedCluster, random.Random], Steps]
 
 
 def _random_duration_ns(rng: random.Random, low: int, high: int) -> int:
-    """Return a random duration of `low` to `high` milliseconds, in nanoseconds."""
+    """Return a random duration between two bounds in milliseconds. The result is in nanoseconds."""
     return rng.randint(low, high) * MILLISECOND
 
 
@@ -105,7 +105,7 @@ def _reboot(cluster: PlannedCluster, rng: random.Random, node: str) -> None:
     _inject(cluster, PowerCut(node=node, ns=_random_duration_ns(rng, 500, 3_000)))
 
 
-# option -> (values under which a node promises less, values under which it promises more)
+# option -> (values that weaken a node's promise, values that strengthen it)
 _OPTIONS = {
     "maintenance-mode": (("true",), ("false",)),
     "maintenance": (("true",), ("false",)),
@@ -119,7 +119,7 @@ _OPTIONS = {
 def _set_option(cluster: PlannedCluster, via_node: str, name: str, value: str, target: str) -> None:
     """Change an option through `via_node`. `target` is the node to which "maintenance" applies."""
     if not cluster.plan.changes_options and name in ("stonith-enabled", "no-quorum-policy"):
-        return  # only the fence device protects this cluster from split brain
+        return  # These two must not change where only the fence device prevents split brain.
     if name == "stonith-enabled" and cluster.plan.defence.watchdog_wait_s:
         value = "false" if value == "true" else "true"
     cluster.world.note(
@@ -171,7 +171,7 @@ def long_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def calm_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """After a calm period, cut only the heartbeats. The fence device may refuse for a moment."""
+    """Wait for a period without faults, then split the cluster in half. The fence device may fail for a moment."""
     yield 11 * SECOND
     if rng.random() < 0.5:
         _inject(
@@ -191,8 +191,8 @@ def slow_stop(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def option_while_lost(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """Lose the serving node while its promise is weak. Then set options on the others that ask for a stronger one, and
-    maybe reboot them.
+    """Isolate the serving node while its promise is weak. Then, on another node, set an option that asks for a stronger
+    promise. Sometimes all other nodes reboot too.
     """
     node, (name, weaker, stronger) = _pick_serving_node(cluster, rng), _draw_option(rng)
     _set_option(cluster, node, name, weaker, node)
@@ -235,8 +235,8 @@ def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def option_alone(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """Weaken an option in a partition that has quorum only with the arbiter's vote, just as that partition loses the
-    arbiter.
+    """Set an option that weakens promises just as a partition loses the arbiter. That partition has quorum only with
+    the arbiter's vote.
     """
     node, (name, weaker, _) = _pick_serving_node(cluster, rng), _draw_option(rng)
     half = _pick_half_with(cluster, rng, node)
@@ -522,7 +522,7 @@ def plan_for(
 def run_rounds(cluster: PlannedCluster) -> None:
     """Run the plan's rounds until the last script has finished."""
     world, rng = cluster.world, cluster.rng
-    # If true, other clusters draw fencing tokens from the same counter, so the tokens jump.
+    # If true, other clusters take fencing tokens from the same counter, so this cluster's tokens have gaps.
     cluster.arbiters.shares_tokens = rng.random() < 0.3
     cluster.in_fault_phase = True
     for kind in cluster.plan.kinds:

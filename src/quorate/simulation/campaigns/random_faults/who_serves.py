@@ -1,10 +1,11 @@
-"""Build the table of which node serves after a fault, and after how long, for each split-brain defence (recipe) of two
-nodes.
+"""Build the table that shows which of two nodes serves after a fault, and after how long.
 
-The cluster is a new one (`failover-time=auto`). Each cell shows the longest time of ten runs (`--seeds`). The token
-timeout is one second. Agents and fence devices take well below a second, except in the last situation. An arbiter is a
-third party that grants its vote to one partition. `quorate simulate --who-serves` prints the table, and
-docs/split-brain.md contains that output.
+Each row is a recipe: a cluster setup with one kind of split-brain defence. Each column is a fault from `SITUATIONS`.
+Each cell shows the longest outage of ten runs (`--seeds`).
+
+The cluster is a new one (`failover-time=auto`) with a token timeout of one second. Agents and fence devices take well
+below a second, except in the last situation. An arbiter is a third party that grants its vote to one partition.
+`quorate simulate --who-serves` prints the table, and docs/split-brain.md contains that output.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ SERVICE = "service1"
 SEEDS = 10
 BOTH_OFF = "both go down"
 SLOW_MS = 4_000  # the latency of a slow fence device, as a BMC may have
-# By then, an arbiter's vote that one node holds permanently has moved to the node with the service.
+# The wait before the fault. Some arbiters always give their vote to one node; by this time, that is the serving node.
 SETTLED_S = 10
 OBSERVATION_S = 120
 STEP_NS = 200 * MILLISECOND

@@ -63,7 +63,7 @@ class Connection:
         self.is_known_lost = False  # the controller knows that one of the two ends has closed it
         # when the controller last heard from the client; None while it is healthy
         self.last_contact_at: int | None = None
-        self.frozen_ns = 0  # the controller's `frozen_ns` when the contact was lost
+        self.frozen_ns = 0  # the controller's total frozen time when the contact was lost
 
     def silent_ns(self, now: int) -> int:
         return (

@@ -50,25 +50,25 @@ class Request(msgspec.Struct, frozen=True):
 class Kernel:
     """The state of a controller's kernel.
 
-    A step that was in flight while the controller was frozen completes as it began. The disks then refuse its writes.
+    A step that had begun before the controller froze still completes when it resumes, even if the peer has taken the
+    disks meanwhile. The disks then refuse this controller's writes.
 
-    `export_id`: the id of the current export to the peer, or 0; each id is used once.
-    `session_export_id`: the peer's export at which this controller is logged in.
-    `discovered_export_id`: the peer's export that the last discovery found.
-    `table_loaded_at`: when the current table was loaded.
+    - `export_id`: the id of the current export to the peer, or 0. Each id is used once.
+    - `session_export_id`: the peer's export at which this controller is logged in.
+    - `discovered_export_id`: the peer's export that the last discovery found.
     """
 
     def __init__(self, name: str, world: World, shelf: Shelf, computer: Computer) -> None:
         self.name, self.world, self.shelf, self.computer = name, world, shelf, computer
         self.peer: Kernel
-        # whether the cable between the controllers works; shared by both kernels
+        # The entry "between" says whether the cable between the controllers works. Both kernels share this dict.
         self.wires = {"between": True}
         self._number = 0
         self.step_began_at = self.resumed_at = 0
         self.reset()
 
     def reset(self) -> None:
-        self.facts = KernelState()  # the current state of the volume export
+        self.facts = KernelState()
         self.queue: list[Request] = []
         self.connections: list[Connection] = []
         self.export_id = self.session_export_id = self.discovered_export_id = self.table_loaded_at = 0
@@ -216,7 +216,7 @@ class Kernel:
 
 
 class Controller:
-    """A storage controller with its holder process. If only that process has died, `export` is None."""
+    """A storage controller with its holder process. `export` is None while no holder runs."""
 
     def __init__(self, name: str, world: World, shelf: Shelf, client: Client, rng: random.Random) -> None:
         self.name, self.world, self.shelf, self.client, self.rng = name, world, shelf, client, rng
@@ -347,13 +347,14 @@ class Controller:
     def kill_holder(self, *, is_guarded: bool = True) -> None:
         """Kill the holder process. A step that it has begun may still be executed.
 
-        The guardian may start a new holder. With `is_guarded=False`, the guardian has died too.
+        If the guardian survives, it may start a new holder.
         """
         if self.export is None:
             return
         if is_guarded and self.rng.random() < 0.7:
             self.computer.set_timer("guardian", self.world.now + SECOND, self._start_holder)
         self.export = None
+        # the timers of the holder process and of its state machine
         for name in ("look", "step", "return", "limit", "again"):
             self.computer.cancel_timer(name)
         step, self._step = self._step, None

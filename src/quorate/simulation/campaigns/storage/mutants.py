@@ -1,8 +1,11 @@
 """Mutants (deliberate bugs) of the volume export (`VolumeExport`). The storage simulation must catch each of them.
 
-Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. The
-holder process runs the volume export on each of two controllers. A controller "holds" when it queues requests during a
-move, and "lends" when it exports the volume to its peer, the borrower.
+Each function returns the patches of one mutant, and its name is the mutant's name on the command line. Its decorator
+gives a description and the names of the scenarios that expose it.
+
+Two controllers share a volume, and a holder process runs the volume export on each. While the volume moves between
+them, a controller queues ("holds") its clients' requests. The controller that owns the disks exports ("lends") the
+volume to its peer, the borrower. The borrower's export is "remote": it forwards requests to the owner.
 """
 
 from __future__ import annotations

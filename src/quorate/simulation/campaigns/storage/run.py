@@ -31,7 +31,8 @@ from .scheduler import Scheduler
 from .shelf import Shelf
 
 FORMATION_TIMEOUT_NS, SETTLE_TIMEOUT_NS = 30 * SECOND, 120 * SECOND
-HOLD_SLACK_S = 12  # allows for a hung step, or for a holder process that the next monitor restarts
+# added to the hold limit, for a hung step or for a dead holder process that the next monitor restarts
+HOLD_SLACK_S = 12
 MIRROR_SLACK_S = 5  # how long the journal may stay in write-back mode with only one copy
 NEEDLESS_HOLD_S = 10  # the longest hold after a move was cancelled
 # the steps of a move, in order
@@ -109,7 +110,7 @@ class Pair:
         return next(controller for controller in self.controllers.values() if controller is not self.serving_controller)
 
     def schedule_at_random_step(self, fail: Callable[[], None]) -> str:
-        """Schedule `fail` for a random step of the next transition, or soon after it. Return a description of that
+        """Schedule a fault for a random step of the next transition, or soon after it. Return a description of that
         moment.
         """
         step = self.rng.choice(STEPS)
@@ -152,8 +153,9 @@ class Pair:
         self.shelf.check()
 
     def _unsettled_reason(self, baseline: dict[int, int]) -> str:
-        """Return why the pair has not settled yet, or "" if it has. `baseline` holds the earlier acknowledged write of
-        each block.
+        """Return why the pair has not settled yet, or "" if it has.
+
+        `baseline` maps each block to its last acknowledged write when the wait began. Every block must get a newer one.
         """
         states = {name: controller.kernel.facts.state for name, controller in self.controllers.items()}
         if sorted(state.value for state in states.values()) != ["real", "remote"]:
@@ -168,7 +170,10 @@ class Pair:
         return f"no write to block {stalled_blocks[0]}" if stalled_blocks else ""
 
     def _is_holding_needlessly(self, controller: Controller) -> bool:
-        """Return whether the controller holds although its peer has served since before the hold, and still lends."""
+        """Return whether the controller is holding requests for no reason.
+
+        That is so if its peer was already serving from the disks when the hold began, and still lends the volume.
+        """
         kernel, lender = controller.kernel, controller.kernel.peer
         if (
             controller.export is None

@@ -34,7 +34,7 @@ def register_scenario(run: Callable[[Pair], str]) -> Callable[[Pair], str]:
 
 
 def _schedule_fault(pair: Pair) -> str:
-    """Schedule a fault on one of the two controllers at one of the coming steps, and return its description."""
+    """Usually schedule a fault on a random controller at a step of the next transition. Return its description."""
     if pair.rng.random() < 0.3:
         return "and nothing else"
     controller = pair.rng.choice(tuple(pair.controllers.values()))

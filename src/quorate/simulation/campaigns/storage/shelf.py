@@ -20,7 +20,7 @@ class Shelf:
         # The controllers that have the volume active, including one that lost its reservation while it was frozen. Used
         # for membership tests only.
         self.active_controllers: set[str] = set()
-        self.copies = 2  # the number of good copies of the journal
+        self.copies = 2  # the number of good copies of the write journal
         self.blocks = [0] * BLOCKS  # the sequence number that each block holds
         self.acknowledged = [0] * BLOCKS  # the highest acknowledged sequence number of each block
         self.write_back = False
@@ -29,10 +29,10 @@ class Shelf:
         ] = {}  # block -> content on the disks, while its newest data is in one journal only
 
     def start(self, name: str, others_are_off: bool) -> bool:
-        """Take the reservation and activate the volume. Return False if another controller still has both and is not
-        known to be off.
+        """Take the reservation and activate the volume. Return whether that succeeded.
 
-        An owner that has restarted without the set gives up its old reservation.
+        It fails if another controller has the reservation, has the volume active, and is not known to be off. A
+        controller that has rebooted no longer has the volume active, so its old reservation can be taken.
         """
         if self.owner not in ("", name) and self.owner in self.active_controllers and not others_are_off:
             return False

@@ -41,8 +41,8 @@ from quorate.simulation.world import Violation
 
 from .interfaces import Node, Pair
 
-# How long a lease that is not renewed may outlive its deadline. A restarted store process counts the whole TTL again,
-# and a process may also have been paused.
+# How long a lease that is not renewed may outlive its deadline. This allows for a restarted store process, which counts
+# the whole TTL again, and for a paused one.
 LEASE_NS = 12 * SECOND
 
 

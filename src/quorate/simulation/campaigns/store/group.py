@@ -23,7 +23,7 @@ from quorate.simulation.world import World
 
 from .interfaces import Node
 
-TOKEN_NS = SECOND  # the token timeout, after which a lost node is noticed
+TOKEN_NS = SECOND  # the time after which a lost node is noticed
 
 
 class Group:
@@ -35,7 +35,7 @@ class Group:
         self.is_linked = True  # whether the cable between the nodes works
         self.sequencer_index = 0  # the index of the node that orders the messages
         self._view_counter = 0
-        self._is_together = False  # both were in the last view
+        self._is_together = False
 
     def send(self, sender: Node, message: Message) -> None:
         view, process_generation, data = sender.view, sender.process_generation, encode(message)

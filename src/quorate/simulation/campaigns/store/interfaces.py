@@ -25,7 +25,7 @@ class Node(Protocol):
     is_on: bool
     is_running: bool
     is_paused: bool
-    has_left: bool
+    has_left: bool  # whether it has left the cluster cleanly
     process_generation: int  # changes whenever the store process starts or exits
     store: Store | None
     manager_report: ev.ManagerReport  # what the manager knows about the peer
@@ -73,7 +73,7 @@ class StoreChecker(Protocol):
 
     acknowledged_count: int  # the number of acknowledged log entries
     highest_revision: int  # the highest revision that any client has seen
-    barred_disks: set[str]  # disks that were given up, and may not continue alone
+    barred_disks: set[str]  # disks whose loss an operator has accepted; their nodes may not serve alone
     lease_deadlines: dict[int, int]  # the earliest time at which each lease may expire
     lease_owners: dict[int, tuple[Node, str]]  # the node and the boot that own each lease
     lease_of: dict[bytes, int]  # the lease to which a key is attached
@@ -88,7 +88,8 @@ class StoreChecker(Protocol):
 class Client(Protocol):
     """The programs that use the store on one node."""
 
-    claims: dict[str, str]  # the claims (named locks) that were granted to the node -> its boot then
+    # the claims (named locks) that were granted to the node -> its boot ID at that time
+    claims: dict[str, str]
 
     def on_process_started(self) -> None: ...
     def restore(self) -> None: ...

@@ -2,7 +2,7 @@
 and reports that to the store in a `ManagerReport`.
 
 After a cable cut, both nodes may request fencing, and the first one wins. With `waits_for_all`, a node that has booted
-does nothing until it has seen its peer. A node's `boot` is its boot ID.
+does nothing until it has seen its peer.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ class Managers:
         self._pair, self._world, self._rng = pair, world, rng
         self._waits_for_all = waits_for_all
         self.is_fence_device_working = True  # False while the fence device is broken
-        self._seen_peer_boots: dict[str, str] = {}  # boot of a node -> the newest boot of its peer that it has seen
+        # boot ID of a node -> the newest boot ID of its peer that it has seen
+        self._seen_peer_boots: dict[str, str] = {}
         self.reboot_delay_range_ns = (4 * SECOND, 20 * SECOND)
         self.reboots_after_fencing = True
 
@@ -49,7 +50,7 @@ class Managers:
             self._update_report(node, ManagerReport(boot=node.manager_report.boot, is_off=True, may_take_over=True))
 
     def _is_barred(self, node: Node) -> bool:
-        """Return whether an operator has given up this node's values, and therefore keeps it from continuing alone."""
+        """Return whether an operator has accepted the loss of this node's disk. Such a node may not serve alone."""
         return node.store is not None and node.store.disk in self._pair.checks.barred_disks
 
     def _reaches_peer(self, node: Node) -> bool:

@@ -1,14 +1,14 @@
 """Mutants (deliberate bugs) of the two-node store. The store simulation must catch each of them.
 
-Each function returns the patches of one mutant. Its decorator gives a description and the names of the scenarios that
-expose it (see `scenarios`). The code and the descriptions use these terms:
+Each function returns the patches of one mutant, and its name is the mutant's name on the command line. Its decorator
+gives a description and the names of the scenarios that expose it (see `scenarios`). Terms:
+
 - replica set: the disks that must have every acknowledged change. Its generation grows with each change of the set. The
   joint replica set has both disks. `crew` is the module `core.store.replica_set`.
 - continue alone: to serve requests without the peer.
-- meeting: the synchronisation of the two nodes. They exchange hellos, which describe their disks. Then the joiner
-  copies the state of the source.
-- unbroken: the node knows that it has missed no acknowledged change. Its `UnbrokenMark` records that. Otherwise the
-  node is broken.
+- joiner, source: when the nodes synchronise, they exchange hellos, which describe their disks. Then the joiner copies
+  the state of the source. Scenario names call this a meeting.
+- unbroken: the node knows that it has missed no acknowledged change. Otherwise it is broken.
 - step aside: a node stops serving, so that its peer may continue alone.
 - claim: a named lock under which a job runs.
 - accept a loss, give up values: an operator declares one disk authoritative, and so abandons the values on the other.
@@ -318,8 +318,10 @@ def watch_before_commit() -> list[Any]:
             self._effects.append(UncommittedChange(tuple(events)))
 
     def handle_without_gaps(self: Store, event: Any, now: int) -> list[Any]:
-        """Handle an event, and hide any skipped revisions from the checker. The checker then detects only a change that
-        is never committed.
+        """Handle an event, but report only uncommitted changes to the watchers.
+
+        Each report follows a `StateReplaced`, so the checker does not complain about skipped revisions. It can then
+        detect only a reported change that is never committed.
         """
         effects = [effect for effect in original_handle(self, event, now) if type(effect) is not Changed]
         return [

@@ -141,7 +141,7 @@ class Pair:
                         node.switch_on_later(self.rng.randint(*BOOT_NS))
                     elif not node.is_running and node.has_left:
                         node.start_process()
-            # the loss of the last view may still have to be noticed
+            # The two extra seconds give the nodes time to notice that their last view has ended.
             if self.world.now - up_since > OPEN_TIMEOUT_NS + 2 * SECOND:
                 raise Violation("does-not-open", f"{context}: {self._format_states()}")
             self.world.run_until(self.world.now + 250 * MILLISECOND)

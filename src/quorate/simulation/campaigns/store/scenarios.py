@@ -7,7 +7,7 @@ Terms:
 - cable: the link between the two nodes.
 - replica set: the disks that hold all values.
 - continue alone: to serve requests without the peer. The replica set then has only that node's disk.
-- meeting: the two nodes synchronise their stores after they have reconnected.
+- meeting: the synchronisation of the two stores after the nodes have reconnected.
 - accept a loss, give up values: an operator declares one node's disk authoritative, and so abandons the values on the
   other disk (`quorate store accept-loss`).
 - claim: a named lock under which a job (a command) runs.
@@ -32,6 +32,7 @@ COMMAND_GRACE_NS = 10 * SECOND
 
 
 def power(pair: Pair, node: Node) -> str:
+    """Cut the power of the node."""
     node.power_off()
     return "loses its power"
 
@@ -47,6 +48,7 @@ def power_both(pair: Pair, node: Node) -> str:
 
 
 def cable(pair: Pair, node: Node) -> str:
+    """Cut the cable between the nodes."""
     _cut_cable(pair)
     return "the cable is cut"
 
@@ -85,12 +87,14 @@ def hang(pair: Pair, node: Node, seconds: int = 0) -> str:
 
 
 def disk_error(pair: Pair, node: Node) -> str:
+    """Make the next few writes to the node's disk fail."""
     node.disk.writes_to_fail = pair.rng.randint(1, 4)
     node.last_fault_at = pair.world.now + 20 * SECOND
     return f"its disk gives {node.disk.writes_to_fail} errors"
 
 
 def freeze(pair: Pair, node: Node) -> str:
+    """Pause the node's store process for less than 3 s."""
     pause_ms = pair.rng.randint(500, 2900)
     node.pause(pause_ms * MILLISECOND)
     return f"its process stands still for {pause_ms} ms"
@@ -134,6 +138,7 @@ def restore(pair: Pair, node: Node) -> str:
 
 
 def no_fencing(pair: Pair, node: Node) -> str:
+    """Break the fence device and cut the cable."""
     pair.manager.is_fence_device_working = False
     _cut_cable(pair)
     return "the cable is cut, and the fence device does not work"
@@ -174,10 +179,10 @@ def new_disk(pair: Pair, node: Node) -> str:
 
 
 def swapped_disk(pair: Pair, node: Node) -> str:
-    """Take away the disk of a node that has continued alone, so that only the peer's older disk is left.
+    """Let the node continue alone, then replace its disk with an empty one. Only the peer's older disk is left.
 
-    Later the lost disk is found, and is put back unless the new disk has joined by then. The last disk with values is
-    never taken away, because two empty disks would begin a new store.
+    Later the original disk is put back, unless the empty one has joined the store by then. The scenario is skipped if
+    the peer's disk has no values, because two empty disks would begin a new store.
     """
     if not _peer_of(pair, node).disk.load().replica_set.disks:
         return "has the only disk with values"
@@ -245,7 +250,8 @@ def hang_alone(pair: Pair, node: Node) -> str:
 def late_word(pair: Pair, node: Node) -> str:
     """Let an operator accept the loss of the peer's values too late, just as the peer comes back.
 
-    The peer had continued alone. Both nodes have been off since, and the peer boots last.
+    First the peer continues alone, and then it loses power too. This node boots first. The operator acts when the peer
+    has booted and the two are synchronising.
     """
     peer = _peer_of(pair, node)
     _power_off_peer(pair, peer)
@@ -267,9 +273,10 @@ def late_word(pair: Pair, node: Node) -> str:
 
 
 def leave_meeting(pair: Pair, node: Node) -> str:
-    """Let a node leave the cluster during a meeting.
+    """Let a node leave the cluster while the two stores synchronise.
 
-    The peer had continued alone. The peer's disk hangs while it saves the new replica set, which has both disks.
+    First the peer continues alone. When this node returns, the peer's disk hangs while it saves the new replica set,
+    which has both disks.
     """
     peer = _peer_of(pair, node)
     _power_off_peer(pair, peer)
@@ -336,9 +343,9 @@ def _try_accept_loss(pair: Pair, node: Node) -> bool:
 
 
 def broken_meeting(pair: Pair, node: Node) -> str:
-    """Interrupt a meeting: cut the power of a node just when a new replica set has been written to a disk.
+    """Interrupt a synchronisation: cut the power of this node just when a new replica set has been written to a disk.
 
-    The peer continues if it may. Then the peer loses power, and this node comes back alone.
+    The peer continues alone if it may. Then the peer loses power, and this node comes back alone.
     """
     peer = _peer_of(pair, node)
     if pair.rng.random() < 0.7:
@@ -365,7 +372,7 @@ def broken_meeting(pair: Pair, node: Node) -> str:
 
 
 def _await_replica_set_changes(pair: Pair, changes: int) -> None:
-    """Wait until the replica set on a disk has changed `changes` times, but for at most 2 s."""
+    """Wait until the nodes' replica sets have changed this many times, but for at most 2 s."""
     replica_sets = {node.name: node.disk.load().replica_set for node in pair.nodes}
     for _ in range(2000):
         pair.world.run_until(pair.world.now + MILLISECOND)

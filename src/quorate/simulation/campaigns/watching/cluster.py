@@ -53,7 +53,7 @@ class WatchedCluster(SimulatedCluster, Observer):
             for name in plan.names
         ]
         super().__init__(world, settings, plan.build_cib())
-        self.agents = _Agents(self.between, self)  # `between(low, high)` draws a random number.
+        self.agents = _Agents(self.between, self)
         self.observers.append(self)
 
     def runner_for(self, node: AgentNode) -> SimulatedRunner:
@@ -67,7 +67,7 @@ class WatchedCluster(SimulatedCluster, Observer):
         self.servers.pop(node, None)
 
     def deliver_event(self, node: str, event: ev.ServiceStopHint) -> None:
-        """Deliver an event as often and as late as the plan says."""
+        """Deliver one copy of the event after each of the plan's event delays."""
         if not self.plan.knows_exits:
             event = msgspec.structs.replace(event, has_crashed=False, was_stopped=False)
         for delay in self.plan.event_delays:

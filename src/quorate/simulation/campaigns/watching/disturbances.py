@@ -82,7 +82,7 @@ def recover_slowly(cluster: WatchedCluster, node: str) -> None:
 def lose_pid_file(cluster: WatchedCluster, node: str) -> None:
     """Remove the pid file. No event reports that."""
     cluster.servers[node].lose_pid_file()
-    if cluster.plan.gap_ns % 2:
+    if cluster.plan.gap_ns % 2:  # an odd gap length selects the variant in which the service also moves
         move(cluster, node)
 
 
@@ -99,7 +99,7 @@ def move_unkillable(cluster: WatchedCluster, node: str) -> None:
 
 
 def fail_writes(cluster: WatchedCluster, node: str) -> None:
-    """Fill the state directory and the run directory of the node for a while."""
+    """Make the node's state directory and run directory full for a while."""
     machine = cluster.nodes[node].machine
 
     def set_full(is_full: bool) -> None:
@@ -126,9 +126,7 @@ def change_cib(cluster: WatchedCluster, node: str, section: str, xml: str) -> No
 
 
 def _open_gap(cluster: WatchedCluster, node: str, exit_codes: GapExitCodes, close: Callable[[], None]) -> None:
-    """Make actions fail until the gap ends. Then call `close` to finish the outside operation, unless the machine was
-    fenced.
-    """
+    """Make agent actions fail until the gap ends. Then call `on_gap_end`, unless the machine was fenced meanwhile."""
     machine = cluster.nodes[node].machine
     boot = machine.boot
     cluster.gap_exit_codes = {(node, *action): rc for action, rc in exit_codes.items()}

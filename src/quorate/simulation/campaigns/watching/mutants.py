@@ -1,7 +1,7 @@
 """Mutants (deliberate bugs) of the rules for service events and for processes that survive a stop.
 
-`quorate simulate --services` must catch each of them. Each decorator gives a description and the disturbances that
-expose the bug.
+`quorate simulate --services` must catch each of them. The name of a function is the mutant's name on the command line.
+Each decorator gives a description and the disturbances that expose the bug.
 
 Terms:
 - event: a report from the kernel that a service, an address or a mount may have stopped (`ServiceStopHint`).

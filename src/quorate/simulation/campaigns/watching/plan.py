@@ -40,12 +40,12 @@ SHAPES = ("daemon", "wrapper", "supervised", "interpreter")
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """The random choices of one seed."""
 
-    act: str  # the name of the disturbance
-    size: int  # the number of nodes
-    shape: str  # the layout of the server's processes (see `processes.py`)
+    act: str  # its name, from `SCENARIOS`
+    size: int
+    shape: str  # how the server's processes are arranged (see `processes.py`)
     has_helper: bool  # the server starts a helper process that other programs use too
-    interval_s: int  # the monitor interval
-    threshold: int  # migration-threshold; 0: none
+    interval_s: int
+    threshold: int  # 0 means none
     on_fail: str
     is_sticky: bool  # the resources have a resource-stickiness of 100, instead of 0
     has_failed_before: bool  # the server has already crashed once
@@ -117,7 +117,7 @@ def draw_plan(seed: int, scenarios: Sequence[str] = ()) -> Plan:
         full_ns=rng.randint(2, 70) * SECOND if writes_fail else 0,
         has_reserve=not writes_fail or scenario == "failing-writes" or rng.random() < 0.6,
     )
-    # After an event, a node waits a limited time for the service to return. A gap can outlast that wait only between
-    # two monitors that are far apart.
+    # After an event, a node waits a limited time for the service to return. A gap can outlast that wait only if the
+    # monitor interval is long, so some seeds get a long interval and a longer gap.
     is_slow = rng.random() < 0.1
     return msgspec.structs.replace(plan, interval_s=120, gap_ns=2 * plan.gap_ns) if is_slow else plan

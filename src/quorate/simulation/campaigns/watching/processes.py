@@ -11,7 +11,7 @@ from quorate.core.leftovers import ServiceProcess
 
 MAIN_PID, CHILD_PID, HELPER_PID = 10, 11, 20
 OWN_PROGRAMS = ("server",)  # the programs that belong to the service alone, unlike shells and interpreters
-_PROGRAMS = {  # shape -> the programs of the main process, its child and the helper
+_PROGRAMS = {  # process layout -> the programs of the main process, its child and the helper
     "daemon": ("server", "server", "rpcbind"),
     "wrapper": ("dash", "java", "java"),  # a start script that does not `exec`
     "supervised": ("dash", "server", "dash"),  # like mysqld_safe

@@ -31,9 +31,9 @@ from .plan import GAP_SCENARIOS, GROUP, PREFERRED_NODE, SERVER, Plan
 
 POLL_NS = 500 * MILLISECOND
 FORMATION_TIMEOUT_NS = 60 * SECOND
-HEAL_NS = 110 * SECOND  # the time to recover after the gap and one more monitor
+HEAL_NS = 110 * SECOND  # how long a run continues after the gap and one more monitor interval
 SHORT_GAP_NS = 18 * SECOND  # an address or a mount that is back by then must stay on its node
-SHORT_RESTART_NS = 58 * SECOND  # the same for a server
+SHORT_RESTART_NS = 58 * SECOND  # a server that is back by then must stay on its node
 DUPLICATE_NS = 15 * SECOND  # the time for the cluster to stop a second copy that was started by hand
 CRASH_NS = 6 * SECOND  # the longest time from a crash until the service is available again
 EVENT_SLACK_NS = 8 * SECOND  # how much slower than polling the run with events may be
@@ -170,7 +170,10 @@ class ServiceRun(Observer):
             )
 
     def _check_owners(self) -> None:
-        """Check that only an action outside the cluster creates a second owner, and that a node with events detects it."""
+        """Check that a resource runs on two nodes only after a disturbance that starts it outside the cluster.
+
+        A node that gets prompt events must also stop such a duplicate in time.
+        """
         duplicate = next((resource for resource in GROUP if len(self._list_owners(resource)) > 1), None)
         if duplicate is None:
             self._duplicate_since = None

@@ -52,7 +52,7 @@ class RunPeriod(msgspec.Struct, eq=False):
 
 
 class TrackedInterruption(msgspec.Struct, eq=False):
-    """A mutable holder of an interruption, which later facts update. It is called a gap for short."""
+    """A mutable holder of an interruption, which later facts update. Variables of this type are named `gap`."""
 
     interruption: Interruption  # the interruption as it is known so far
     stop_action_key: str = ""  # the key of the action that stopped the last instance
@@ -74,7 +74,7 @@ def interruptions(facts: Iterable[Fact]) -> list[Interruption]:
 
 
 def stays(facts: Iterable[Fact]) -> list[RunPeriod]:
-    """Return the periods in which each instance ran on each node (its stays there)."""
+    """Return the periods in which each instance ran on each node."""
     tracker = AvailabilityTracker()
     for fact in facts:
         tracker.apply_fact(fact)
@@ -101,7 +101,7 @@ class AvailabilityTracker:
     def __init__(self) -> None:
         self._configuration: ConfigurationSummary | None = None
         self._running_instances: dict[Service, dict[Placement, int]] = {}  # the start time of each running instance
-        self._gaps: dict[Service, TrackedInterruption] = {}  # the open gaps
+        self._gaps: dict[Service, TrackedInterruption] = {}
         self._last_ok_at: dict[Service, int] = {}  # when a stopped instance was last known to work
         self._instances_on_lost_nodes: dict[str, list[tuple[Service, Placement, int]]] = {}  # what ran on lost nodes
         self._migration_sent_at: dict[str, int] = {}  # when each migrating resource left its source node
@@ -234,8 +234,9 @@ class AvailabilityTracker:
             case FactKind.FAILED, "start" if not self._running_instances.get((name, False)):
                 self._open_gap((name, False), fact.at - fact.duration_ns, fact.at)
             case FactKind.FAILED, "monitor" if fact.interval and not self.is_ignored(fact):
-                # RC_RUNNING is a failure only if the instance should have been promoted. Another instance may still
-                # have served after this one failed.
+                # A monitor that fails with RC_RUNNING has found an instance unpromoted that should be promoted, so only
+                # the promoted role is down. The service is not down before the time at which another instance was last
+                # known to work.
                 for service in ((name, True),) if fact.rc == RC_RUNNING else _services(name, is_promoted=True):
                     noticed = min(fact.at, max(fact.failed_at, self._last_ok_at.get(service, 0)))
                     self._mark_stopped(service, placement, fact.last_healthy_at, noticed, fact.key)

@@ -117,16 +117,16 @@ _ATTRIBUTE_CHANGE_TAGS = frozenset(
 class FactKind(enum.Enum):
     """The kinds of fact."""
 
-    FAILED = "failed"  # an agent's action failed
+    FAILED = "failed"
     REPORTED = "reported"  # the kernel or systemd reported an event; occurs only as the `onset` of a failure
-    DONE = "done"  # an action completed
-    BEGUN = "begun"  # an action started
+    DONE = "done"
+    BEGUN = "begun"
     SEEN = "seen"  # a monitor found that a resource runs, or that it does not
     MULTIPLE_ACTIVE = "twice"  # a resource that may run only once was found here and elsewhere
-    LOST = "lost"  # a node was lost
-    REJOINED = "back"  # a node rejoined
+    LOST = "lost"
+    REJOINED = "back"
     LINK_SILENT = "unheard"  # a node went silent on one link
-    FENCING = "fencing"  # a fencing was requested
+    FENCING = "fencing"
     FENCED = "fenced"
     NOT_FENCED = "not-fenced"
     CONFIRMED = "confirmed"  # an operator confirmed that a node is off
@@ -147,8 +147,9 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     node: str = ""
     resource: str = ""
     operation: str = ""
-    why: str = ""  # The reason as text, from the cluster or the agent.
-    why_message: Said = msgspec.field(default="", name="told")  # `why` as a localized message, with its code.
+    why: str = ""  # From the cluster or the agent.
+    # The reason as a localized message, with its code.
+    why_message: Said = msgspec.field(default="", name="told")
     agent_output: str = msgspec.field(default="", name="said")  # The agent's output.
     by: str = ""  # The user, node or fence device that acted.
     duration_ns: int = msgspec.field(default=0, name="took")  # The duration of an action, in ns.
@@ -156,10 +157,10 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     is_device: bool = False  # The resource is a fence device, so it provides no service.
     rc: int = 0
     is_timed_out: bool = msgspec.field(default=False, name="is_cut_off")  # The action timed out.
-    delay: int = 0  # The fencing delay, in ns.
+    delay: int = 0
     # The log entry behind a COMMAND or ATTRIBUTE fact.
     change: entries.Change | entries.AttributeUpdate | None = None
-    interval: int = 0  # The interval of a recurring monitor, in ns.
+    interval: int = 0  # The interval of a recurring monitor.
     last_healthy_at: int = msgspec.field(
         default=0, name="well_at"
     )  # When the service or node was last known to be healthy; 0 if unknown.
@@ -169,9 +170,9 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     )
     is_booted: bool = False  # The returning node has rebooted, so nothing runs on it.
     nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
-    configured: ConfigurationSummary | None = None  # Set in a CONFIGURED fact.
+    configured: ConfigurationSummary | None = None  # Set in a fact of the kind `CONFIGURED`.
     onset: Fact | None = None  # The event with which the failure of a monitor began.
-    event: entries.ServiceEvent | None = None  # Set in a REPORTED fact.
+    event: entries.ServiceEvent | None = None  # Set in a fact of the kind `REPORTED`.
     signal: entries.StopSignal | None = None  # The signal that made a node leave.
 
     @property
@@ -186,18 +187,18 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_promise_expired(self) -> bool:
-        """Return whether a lost node counts as stopped because the time within which it had promised to self-fence has
-        passed.
+        """Return whether a lost node counts as stopped because it must have self-fenced by now.
 
         This applies with or without fencing enabled.
         """
+        # "lapse": the wait for the node to self-fence
         return (self.kind is FactKind.WAIT_EXPIRED and self.why == "lapse") or (
             self.kind is FactKind.FENCED and self.by == SELF_FENCING_DEVICE
         )
 
 
 def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None = None) -> Iterator[Fact]:
-    """Yield the facts in a log entry. `names` maps node ids to node names."""
+    """Yield the facts in a log entry. `node_names` maps node ids to node names."""
     match message:
         case entries.ActionRequest():
             if not message.interval_ms and message.operation in STATE_CHANGING_OPERATIONS:

@@ -44,7 +44,7 @@ _ORDER = (
 def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
     """Return the facts that the status still holds, in time order, with the configuration first.
 
-    The `key` of a LOST fact is the node's boot id.
+    The `key` of a fact about a node's loss is the node's boot id.
     """
     actions = list(_history_facts(ws.cib))
     all_facts = [
@@ -201,7 +201,9 @@ def _node_facts(reply: StatusReply) -> Iterator[Fact]:
         if node.lost_at and (node.name, node.boot_id) not in reported_losses:
             reported_losses.add((node.name, node.boot_id))
             yield _lost_fact(node.name, node.boot_id, node.lost_at)
-    for fence in reply.fences:  # all that remains of a resolved loss is its fencing, which followed at once
+    # Once a loss is resolved, only its fencing is on record. The fencing began right after the loss, so it gives the
+    # time.
+    for fence in reply.fences:
         is_after_loss = (
             fence.action != "on" and not is_requested(fence.cause_message) and not failed_resource(fence.cause_message)
         )

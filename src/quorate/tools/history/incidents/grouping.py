@@ -1,15 +1,9 @@
 """Groups facts into incidents, and finds the first cause of each, its service interruptions, and whether it is over.
 
-Terms:
-- fact: a single cluster event (see `entries`).
-- incident: something that went wrong or that moved a resource.
-- trigger: a fact that makes a healthy cluster act, such as a command or a node that rejoins.
-- gap: an interruption of a service, which later facts may still update (see `availability`).
-- draft: an incident that is still collecting facts.
-- reporting node: the node whose record the facts come from.
-
-`quorate explain --incident`, the console and `quorate what-if` all show this result, which does not depend on the
-source of the facts.
+A fact is a single cluster event (see `entries`), as one node, the reporting node, recorded it. An incident is something
+that went wrong or that moved a resource. A gap is an interruption of a service that later facts may still update (see
+`availability`). `quorate explain --incident`, the console and `quorate what-if` all show these incidents, wherever
+their facts come from.
 
 An incident begins with a first cause. It is over when everything that should run does run, no lost node still needs
 fencing, and no action is in flight. Until then, every fact about the same service or node belongs to it, however long
@@ -81,7 +75,9 @@ def _is_spontaneous(fact: Fact) -> bool:
 
 
 def _is_trigger(fact: Fact) -> bool:
-    """Return whether a fact is a trigger: something that makes a healthy cluster act."""
+    """Return whether a fact is a trigger: something that makes a healthy cluster act, such as a command or a node that
+    rejoins.
+    """
     return fact.kind in (
         FactKind.REJOINED,
         FactKind.SHUTDOWN_REQUESTED,
@@ -95,7 +91,8 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
     """Return the index of the fact that is the first cause, and the kind of cause.
 
     A spontaneous event, such as a service failure or a lost node, is a cause itself. Any other failure or move is
-    attributed to the last trigger before it: a user's request, else a node that rejoined, else an attribute change.
+    attributed to the last trigger before it. A user's request takes precedence over a node that rejoined, and that over
+    an attribute change.
     """
     first_index = next((index for index, fact in enumerate(facts) if is_problem(fact) or _is_leaving_action(fact)), 0)
     first_fact = facts[first_index]
@@ -202,8 +199,8 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
 
     cause: IncidentCause
     facts: tuple[Fact, ...]  # In time order, beginning with the first cause.
-    # When it was noticed, when the kernel or systemd reported that a service exited, or when a lost node was last
-    # heard.
+    # When the incident was noticed. If known, an earlier time is used: when the kernel or systemd reported that the
+    # service exited, or when the lost node was last heard.
     started_at: int
     # None while it is not over; `open_interruptions`, `unfenced_nodes` and `has_work_in_flight` then say why.
     ended_at: int | None

@@ -89,7 +89,7 @@ def _parse_sets(cursor: TokenCursor, tokens: list[str], attribute: str, allowed:
                     remedy="sequential=true|false or require-all=true|false",
                 )
             current_set.attributes[pair[0]] = _normalize_boolean(pair[1]) or ""
-        else:
+        else:  # a resource
             expected = "an action" if attribute == "action" else "a role"
             member = _split_suffix(cursor, text, allowed, expected)
             if current_set is None or current_set.members[0][1] != member[1]:

@@ -169,8 +169,8 @@ class UsedIds:
     __slots__ = ("_given", "_known")
 
     def __init__(self, document_ids: Container[str], *assigned_ids: str) -> None:
-        self._known = document_ids  # the ids in the document
-        self._given = set(assigned_ids)  # the ids assigned since
+        self._known = document_ids
+        self._given = set(assigned_ids)
 
     def __contains__(self, id: object) -> bool:
         return id in self._given or id in self._known
@@ -198,9 +198,10 @@ def assign_ids(element: Element, used_ids: set[str] | UsedIds) -> None:
 
 
 def has_generated_id(element: Element, shown_ids: Container[str]) -> bool:
-    """Return whether `assign_ids` would generate the same id for `element` again when the rendered text is parsed.
+    """Return whether the element's id can be left out of rendered text, because parsing would generate it again.
 
-    That text is assumed to contain only the ids of objects and those in `shown_ids`.
+    A generated id is derived from the parent's id, so the answer depends on which other ids the text shows. It is
+    assumed to show the ids of objects and those in `shown_ids`.
     """
     parent = element.getparent()
     while parent is not None and parent.tag in TAGS_WITHOUT_ID:

@@ -30,8 +30,8 @@ _UNQUOTED_VALUE = lazy_pattern(r"[\w.+:-]+", re.ASCII)
 _XPATH = lazy_pattern(r"""[^'"\[]*\[[^'"]*[=,]\s*['"]""")
 _QUOTES = lazy_pattern(r"""['"]""")
 _QUOTE_INSIDE_WORD = lazy_pattern(r"""[^\s='"\\]['"]""")
-# The pieces of a line: whitespace between tokens, and the parts of a token. The result is that of `shlex.split`, which
-# works character by character.
+# Matches one piece of a line: either the whitespace between tokens or a part of a token. Splitting with this pattern
+# gives the same result as `shlex.split`, which works character by character.
 _LINE_PIECE = lazy_pattern(
     r"""(?P<blank>[ \t\r\n]+)|(?P<plain>[^ \t\r\n'"\\]+)|'(?P<single>[^']*)'"""
     r"""|"(?P<double>[^"\\]*+(?:\\.[^"\\]*+)*+)"|\\(?P<escaped>.)""",
@@ -81,8 +81,8 @@ def normalize_typography(text: str) -> tuple[str, str]:
 def split(text: str, *, is_argument: bool = False) -> list[str]:
     """Split a line into tokens. Raises LanguageError if a quote is not closed.
 
-    `is_argument` means that a shell has already processed the text, so a backslash before an ordinary character is
-    literal.
+    `is_argument` means that the text is a command-line argument, which a Unix shell has already processed. A backslash
+    before an ordinary character is then literal.
     """
     if len(text) > LINE_CHARS_MAX:
         raise LanguageError(f"the line is longer than {LINE_CHARS_MAX} characters")
@@ -116,9 +116,12 @@ def split(text: str, *, is_argument: bool = False) -> list[str]:
 def tokenize_arguments(arguments: Sequence[str]) -> list[str]:
     """Convert command-line arguments to tokens.
 
-    An argument that contains whitespace was quoted for the shell and stays one token. So does an XPath, which would
-    otherwise lose the quotes in its predicates, since the shell has already removed the outer ones. A lone apostrophe
-    inside a value is literal.
+    The Unix shell has already removed one level of quotes. These arguments therefore stay one token, without further
+    unquoting:
+
+    - an argument that contains whitespace, since the user must have quoted it;
+    - an XPath, whose predicates need their quotes;
+    - a value with a lone apostrophe inside it.
     """
     tokens: list[str] = []
     for argument in arguments:
@@ -188,7 +191,6 @@ def quote_if_needed(text: str) -> str:
     return quote_value(text) if not text or any(c.isspace() or c in "\"'\\" for c in text) else text
 
 
-# A cursor over the tokens of one line, with the checks that every parser needs.
 
 
 class TokenCursor:

@@ -346,6 +346,7 @@ def _is_round_trip_safe(obj: ConfigObject, lines: list[str], nodes: Sequence[str
 
 
 def _agent_as_written(spec: str) -> tuple[str, str | None, str]:
+    """Split an agent name into (class, provider, type) without looking the agent up."""
     parts = spec.split(":")
     if len(parts) == 1:
         return "ocf", "heartbeat", spec
@@ -353,7 +354,7 @@ def _agent_as_written(spec: str) -> tuple[str, str | None, str]:
 
 
 def canonical_form(element: Element) -> tuple[object, ...]:
-    """Return a form of an element for comparing meanings.
+    """Return a form of an element in which equivalent definitions compare equal.
 
     It leaves out the ids of inner elements, attributes that only spell out a default, and the definitions of a
     container's members.

@@ -170,7 +170,8 @@ def _format_constraint_score(element: Element, rendering: RenderOptions) -> str:
 def _format_resource_sets(sets: list[Element], attribute: str, rendering: RenderOptions) -> list[str]:
     """Return the tokens for a constraint's resource sets.
 
-    Adjacent plain sets would be parsed as one, so such a set is written in parentheses: `( a b sequential=true )`.
+    A set with default options needs no brackets. But two such sets in a row with the same role or action would be
+    parsed as one. They are therefore written in parentheses: `( a b sequential=true )`.
     """
     tokens: list[str] = []
     previous_set: str | None = None

@@ -14,7 +14,7 @@ from .kinds import Element
 from .lexer import LanguageError, TokenCursor, did_you_mean
 from .sets import ParseContext, nvpair, pair_of, parse_attribute_set, parse_pair, resolve_set_id
 
-MEMBER = "member"  # the tag of a member placeholder in a parsed container
+MEMBER = "member"
 CONTAINER_ENGINES = ("docker", "podman", "rkt")
 OP_ATTRIBUTES = (
     "interval",
@@ -68,7 +68,10 @@ def set_id(element: Element, cursor: TokenCursor) -> None:
 
 
 def bare_id(text: str) -> str:
-    """Return `x` for `x`, `$id=x` or `id=x`. The last form is what a Unix shell can leave of `$id=x`, quoted or not."""
+    """Return the id `x` from a token of the form `x`, `$id=x` or `id=x`.
+
+    The last form is accepted because a Unix shell can turn `$id=x` into it.
+    """
     return text.removeprefix("$").removeprefix("id=") if text.startswith(("$id=", "id=")) else text
 
 

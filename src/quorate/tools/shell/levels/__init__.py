@@ -117,8 +117,8 @@ def is_level(name: str) -> bool:
 
 
 def full_name(typed_name: str, level_names: Iterable[str]) -> str | None:
-    """Return the one of `level_names` that `typed_name` names or abbreviates, or None if there is no match or more than
-    one.
+    """Return the level name that `typed_name` equals or abbreviates, or None unless exactly one of `level_names`
+    matches.
     """
     matches = [name for name in level_names if name.startswith(typed_name)]
     return typed_name if typed_name in matches else matches[0] if len(matches) == 1 and len(typed_name) > 1 else None

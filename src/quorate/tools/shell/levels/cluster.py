@@ -3,12 +3,7 @@
 Commands reach other nodes over the cluster's own channel, never over ssh. A stopped node cannot be reached that way, so
 the user is told to start it locally.
 
-Terms:
-- manager: the cluster daemon on a node. In a status, `node.in_view` means that the node is up, and `node.manager` that
-  its manager is a cluster member.
-- settings: the contents of quorate.toml.
-- banner: a warning from the manager, as shown at the top of the status.
-- arbiter: a third party that helps to decide quorum, like Corosync's qdevice.
+The manager is the cluster daemon on a node, and the settings are the contents of quorate.toml.
 """
 
 from __future__ import annotations
@@ -60,6 +55,7 @@ def _status(session: Session, args: list[str]) -> int:
 def _health(session: Session, args: list[str]) -> int:
     """Print one line for each health check, and return 1 if any check fails."""
     status = _query_status(session)
+    # A node is online if it is up (`in_view`) and its manager is a cluster member.
     absent_nodes = [node.name for node in status.nodes if not (node.in_view and node.manager)]
     down_links = [f"{link.peer} over {link.link}" for link in status.links if not link.up]
     checks = [
@@ -81,7 +77,7 @@ def _health(session: Session, args: list[str]) -> int:
     ]
     for name, is_ok, text in checks:
         session.print_line(f"{'ok  ' if is_ok else 'BAD '} {name:<13} {text}")
-    for banner in status.banners:
+    for banner in status.banners:  # the manager's warnings, as shown at the top of the status
         session.print_line(f"BAD  {'safety':<13} {banner}")
     return 0 if all(is_ok for _, is_ok, _ in checks) and not status.banners else 1
 
@@ -221,8 +217,8 @@ def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes:
         settings = None
     cib, now = session.cib(), int(session.call.wall_clock())
     cost = impact_of_leaving(cib, status, settings, leaving_nodes, now)
-    # Quorum is kept only with the votes of these arbiters. Test them, and compute the cost again without those that do
-    # not work.
+    # Quorum would then depend on these arbiters (third-party voters, like Corosync's qdevice). Test them, and compute
+    # the impact again without those that do not work.
     if cost.arbiters and settings is not None:
         cost = impact_of_leaving(cib, status, settings, leaving_nodes, now, silent_arbiters=faulty_arbiters(settings))
     if cost.is_harmless:

@@ -263,7 +263,7 @@ def _test_resources(session: Session, args: list[str]) -> int:
     for name in args:
         for action in ("validate", "force-check"):
             code = session.run_command("crm_resource", f"--{action}", "--resource", name)
-            exit_code = exit_code or (1 if code not in (0, 7) else 0)
+            exit_code = exit_code or (1 if code not in (0, 7) else 0)  # 7 means "not running"
     return exit_code
 
 

@@ -307,8 +307,8 @@ def _stage_text(session: Session, text: str, method: str) -> set[str]:
 
 
 def _replace_nodes(session: Session, lines: list[LoadedLine]) -> None:
-    """Stage the node lines again without merging: after `replace` or `push`, a listed node has exactly what its line
-    says.
+    """Stage the node lines again without merging. After `replace` or `push`, a node keeps only the values that its line
+    gives.
     """
     for line in lines:
         if line.keyword == "node" and line.tokens[0] != "xml":

@@ -1,8 +1,8 @@
 """The `corosync` level of the crm shell: membership, quorum and link status in Corosync's terms.
 
-It works with either engine of the group (membership and messaging) layer: Corosync or quorate's embedded one.
-`corosync.conf` exists only with Corosync. This level shows the file and reloads it with `corosync-cfgtool -R`; use an
-editor to change it.
+An "engine" provides membership and messaging. It is either Corosync or quorate's embedded implementation, and this
+level works with both. `corosync.conf` exists only with Corosync. This level shows the file and reloads it with
+`corosync-cfgtool -R`; use an editor to change it.
 """
 
 from __future__ import annotations

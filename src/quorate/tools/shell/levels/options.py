@@ -36,9 +36,7 @@ def _flag_accessors(name: str) -> tuple[Callable[[Session], str], Callable[[Sess
 
 
 def _environment_accessors(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str], None]]:
-    """Return the getter and setter of an environment variable. Commands that start an editor or a pager read it from
-    there.
-    """
+    """Return the getter and setter of an environment variable, such as the one that names the editor or the pager."""
 
     def get(session: Session) -> str:
         return session.call.environ.get(name, "")

@@ -87,8 +87,9 @@ def _providers(session: Session, args: list[str]) -> int:
 
 
 def _agent_spec(session: Session, args: list[str], usage: str) -> str:
-    """Return the full agent name, such as `ocf:heartbeat:IPaddr2`, for `IPaddr2`, `IPaddr2 ocf heartbeat` or the full
-    name itself.
+    """Return the full agent name, such as `ocf:heartbeat:IPaddr2`.
+
+    `args` may be that full name, just the type (`IPaddr2`), or the type, class and provider (`IPaddr2 ocf heartbeat`).
     """
     if len(args) == 1:
         standard, provider, agent_type = AgentRegistry(session.call.environ).resolve(args[0])
